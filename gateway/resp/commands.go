@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/cmdstats"
+	"github.com/spacegrid/spacegrid/gateway/internal/slowlog"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -87,6 +89,14 @@ type Commands struct {
 	scriptsInPort bool
 	transactions  *hosting.PortCounts
 
+	// uptime returns the time since started. It reads one clock, where time.Now reads two.
+	uptime       func() time.Duration
+	slowLog      *slowlog.Log
+	commandStats *cmdstats.Table
+	statsIDs     map[*Spec]cmdstats.ID
+	statsNames   []string              // by ID, less 1
+	statsAtReset atomic.Pointer[Stats] // at the last CONFIG RESETSTAT
+
 	bus  *pubsub.Bus // nil if the grid is remote
 	feed keyFeed
 	// plainShardClients counts the connections that have subscribed to a shard channel whose slot another member leads.
@@ -126,6 +136,8 @@ type commandAction struct {
 	immediate bool
 	// op is the operation under which the command appears in metrics.
 	op opKind
+	// id identifies the command in the command statistics.
+	id cmdstats.ID
 	// need is the right that the command requires in a secured grid.
 	need requiredRight
 }
@@ -150,6 +162,8 @@ func NewCommands(config CommandsConfig) *Commands {
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID(), scriptTimeout: scriptTime}
 	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
 	h.meters = metersOf(config.Grid)
+	h.uptime, h.slowLog = func() time.Duration { return time.Since(h.started) }, slowlog.New()
+	h.initStats()
 	h.gate = config.Grid.Gate()
 	h.bus, _ = h.grid.Host().PubSub().(*pubsub.Bus)
 	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
@@ -172,7 +186,7 @@ func NewCommands(config CommandsConfig) *Commands {
 			if spec == nil {
 				panic("resp: " + name + " is not in the table")
 			}
-			a.op, a.need, a.checkMode = opOf(spec), needs[name], checks[name]
+			a.op, a.id, a.need, a.checkMode = opOf(spec), h.statsIDs[spec], needs[name], checks[name]
 			h.actions[spec] = a
 		}
 	}
@@ -212,8 +226,9 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	}
 	cs.acquireBuffer()
 	cs.labels.events = h.feed.events().on()
-	began := time.Since(h.started) // reads one clock; time.Now reads two
-	defer func() { cs.counts.end(&h.meters, time.Since(h.started)-began) }()
+	began := h.uptime()
+	cs.timedFrom = began
+	defer func() { cs.counts.end(&h.meters, cs.timedFrom-began) }()
 	for i, apartUntil := 0, 0; i < len(commands); {
 		if i >= apartUntil && mayBeginTxn(commands[i]) {
 			answered, apart := cs.shareCommit(commands[i:])
@@ -227,7 +242,9 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		}
 		i++
 	}
+	s.setCommand(cs.lastSpec)
 	cs.flush()
+	cs.recordTimed()
 	cs.releaseBuffer()
 }
 

@@ -134,7 +134,7 @@ func isPassing(err error) bool {
 
 // block waits until a command is done, and otherwise returns why it is not. failed says that its first try has failed.
 func (cs *connState) block(c Command, keys [][]byte, timeout time.Duration, b blockingCommand, failed bool) error {
-	connected, done := cs.session.Waiting(cs.ctx)
+	connected, done := cs.waiting()
 	defer done()
 	ctx, stop := cs.waitLimits(connected, c, timeout)
 	defer stop()

@@ -265,6 +265,10 @@ func (c *Client) line(now time.Time) string {
 	if user == "" {
 		user = DefaultUser
 	}
+	command := "NULL"
+	if c.command != nil {
+		command = c.command.Name
+	}
 	flags, redirect := "", int64(-1)
 	if c.subscribed() {
 		flags = "P"
@@ -274,9 +278,9 @@ func (c *Client) line(now time.Time) string {
 			flags += "B"
 		}
 	}
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=0 flags=%s db=%d sub=%d psub=%d ssub=%d multi=-1 cmd=NULL user=%s redir=%d resp=%d lib-name=%s lib-ver=%s",
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=0 flags=%s db=%d sub=%d psub=%d ssub=%d multi=-1 cmd=%s user=%s redir=%d resp=%d lib-name=%s lib-ver=%s",
 		c.ID, address(c.Remote), address(c.Local), c.Name, int64(now.Sub(c.Since)/time.Second), cmp.Or(flags, "N"), c.DB,
-		c.topics[pubsub.Channel], c.topics[pubsub.Pattern], c.topics[pubsub.Shard], user, redirect, c.Proto, c.LibName, c.LibVer)
+		c.topics[pubsub.Channel], c.topics[pubsub.Pattern], c.topics[pubsub.Shard], command, user, redirect, c.Proto, c.LibName, c.LibVer)
 }
 
 // isOfType implements the option TYPE of CLIENT LIST and CLIENT KILL.

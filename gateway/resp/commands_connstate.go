@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -76,6 +77,10 @@ type connState struct {
 
 	counts pipelineCounts
 	login  loginState
+	// timedFrom is the port's uptime at the start of the timed batch, and blockedFor how long that has been blocked.
+	timedFrom, blockedFor time.Duration
+	// lastSpec is the latest command, or nil if it was unknown.
+	lastSpec *Spec
 
 	subscriptions *connSubscriptions // nil without any
 	tracking      *trackingClient    // nil unless tracking is on
@@ -98,6 +103,7 @@ type pipelineBuffer struct {
 	changesBits bool
 	last        resolvedCommand
 	elements    elementScratch
+	timed       timedBatch
 }
 
 // endBatch resets the bookkeeping for the current batch.
@@ -200,10 +206,13 @@ func (cs *connState) dispatch(c Command) {
 		if cs.session.Queue != nil {
 			cs.session.Queue.Failed = true
 		}
+		_, cs.lastSpec = cs.commands.table.lookup(c)
+		cs.counts.current.id = cs.commands.statsIDs[cs.lastSpec]
 		cs.refuse(refusal)
 		return
 	}
 	spec, a := r.spec, &r.action
+	cs.lastSpec, cs.counts.current.id = spec, a.id
 	if !cs.session.Authenticated() && spec.Flags&NoAuth == 0 {
 		cs.refuse("NOAUTH Authentication required.")
 		return
@@ -224,21 +233,26 @@ func (cs *connState) dispatch(c Command) {
 	}
 	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
+	cs.counts.current.ran = cs.session.Queue == nil || a.immediate
 	switch {
-	case cs.session.Queue != nil && !a.immediate:
+	case !cs.counts.current.ran:
 		cs.queue(c, spec, stepwise && a.onOverlay == nil)
 	case stepwise:
-		cs.flush()
+		cs.beginAlone(spec, a.id, c)
 		cs.runStandalone(spec, a, c)
+		cs.recordTimed()
 	case a.unbatched != nil && a.unbatched(cs, c):
+		cs.addTimed(a.id, c)
 	case a.local != nil:
-		cs.flush()
+		cs.beginAlone(spec, a.id, c)
 		a.local(cs, c)
+		cs.recordTimed()
 	default:
 		if spec.Flags&Write != 0 && cs.buf.reads.any() && cs.readsOneOf(spec, c) || cs.batchFull() {
 			cs.flush()
 		}
 		a.stage(cs, c)
+		cs.addTimed(a.id, c)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/cmdstats"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/status/meter"
 )
@@ -117,12 +118,15 @@ func metersOf(g *grid.Grid) (m opMeters) {
 type commandRef struct {
 	number uint32 // from 1
 	op     opKind
+	ran    bool // it was neither refused nor queued
+	id     cmdstats.ID
 }
 
 // pipelineCounts accumulates the metrics of one pipeline in plain integers until the pipeline has
 // been answered.
 type pipelineCounts struct {
-	current    commandRef // the command to which an error reply is attributed
+	current    commandRef  // the command to which an error reply is attributed
+	queued     cmdstats.ID // the command of a transaction that is being staged
 	lastFailed uint32
 	used       uint32 // a bit for each op with commands
 	of         [len(opWords)]struct{ all, failed int32 }
@@ -138,10 +142,10 @@ func (c *pipelineCounts) dispatched() {
 }
 
 // deferred returns the command to which a deferred error reply is attributed. Errors inside the
-// reply to EXEC are attributed to none.
+// reply to EXEC count only in the statistics of the queued command.
 func (c *pipelineCounts) deferred() commandRef {
-	if c.current.op == opTransaction {
-		return commandRef{}
+	if c.current.op == opTransaction && c.current.ran {
+		return commandRef{id: c.queued, ran: true}
 	}
 	return c.current
 }

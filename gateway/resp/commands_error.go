@@ -128,8 +128,7 @@ func (cs *connState) error(text string) {
 	if cs.overlay != nil {
 		cs.overlay.errorReplies = append(cs.overlay.errorReplies, text)
 	} else {
-		cs.commands.errors.count(text)
-		cs.counts.fail(&cs.commands.meters, cs.counts.current, text)
+		cs.countError(cs.counts.current, text)
 	}
 	cs.out.Error(text)
 }

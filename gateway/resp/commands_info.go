@@ -38,7 +38,7 @@ func infoSections() []infoSection {
 		{name: "Replication", write: infoReplication},
 		{name: "CPU", write: infoCPU},
 		{name: "Modules", write: func(*connState, *strings.Builder) {}},
-		{name: "Commandstats", extra: true, write: func(*connState, *strings.Builder) {}},
+		{name: "Commandstats", extra: true, write: infoCommands},
 		{name: "Errorstats", write: infoErrors},
 		{name: "Cluster", write: infoCluster},
 		{name: "Keyspace", write: infoKeyspace},
@@ -150,22 +150,23 @@ func infoPersistence(_ *connState, b *strings.Builder) {
 }
 
 func infoStats(cs *connState, b *strings.Builder) {
+	reset := cs.commands.statsAtReset.Load() // first, so that no difference is negative
 	s := cs.commands.stats()
 	failed := int64(0)
 	for _, e := range cs.commands.errors.list() {
 		failed += e.times
 	}
-	infoLine(b, "total_connections_received", s.Accepted)
-	infoLine(b, "total_commands_processed", s.Commands)
-	infoLine(b, "total_net_input_bytes", s.BytesIn)
-	infoLine(b, "total_net_output_bytes", s.BytesOut)
-	infoLine(b, "rejected_connections", s.Refused)
+	infoLine(b, "total_connections_received", s.Accepted-reset.Accepted)
+	infoLine(b, "total_commands_processed", s.Commands-reset.Commands)
+	infoLine(b, "total_net_input_bytes", s.BytesIn-reset.BytesIn)
+	infoLine(b, "total_net_output_bytes", s.BytesOut-reset.BytesOut)
+	infoLine(b, "rejected_connections", s.Refused-reset.Refused)
 	infoChannels(cs.commands, b)
 	infoLine(b, "total_error_replies", failed)
-	infoLine(b, "total_reads_processed", s.Batches)
+	infoLine(b, "total_reads_processed", s.Batches-reset.Batches)
 	infoLine(b, "acl_access_denied_auth", 0)
-	infoLine(b, "spacegrid_protocol_errors", s.ProtocolErrors)
-	infoLine(b, "spacegrid_slow_readers", s.SlowReaders)
+	infoLine(b, "spacegrid_protocol_errors", s.ProtocolErrors-reset.ProtocolErrors)
+	infoLine(b, "spacegrid_slow_readers", s.SlowReaders-reset.SlowReaders)
 	infoLine(b, "spacegrid_buffer_bytes", s.BufferBytes)
 }
 

@@ -112,7 +112,7 @@ func (cs *connState) awaitCommitted(timeout int64) bool {
 	if cs.commands.grid.Sync(expired) == nil {
 		return true
 	}
-	ctx, done := cs.session.Waiting(cs.ctx)
+	ctx, done := cs.waiting()
 	defer done()
 	ctx, stop := context.WithTimeout(ctx, milliseconds(cmp.Or(timeout, math.MaxInt64)))
 	defer stop()

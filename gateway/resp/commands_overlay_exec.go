@@ -57,14 +57,19 @@ func (cs *connState) replyExec(commands []Command, x *txnReplies, err error) {
 		cs.replyTxnError(err)
 		return
 	}
-	cs.out.Array(len(commands))
+	cs.beginExecReply(commands)
 	start := 0
 	for i, end := range x.ends {
 		if end > start {
-			cs.out.encoded(x.encoded[start:end])
+			if cs.out.encoded(x.encoded[start:end]); x.encoded[start] == '-' {
+				cs.commands.commandStats.Fail(cs.commands.statsID(commands[i]))
+			}
 		} else {
 			spec, _ := cs.commands.table.Resolve(commands[i])
-			cs.commands.actions[spec].local(cs, commands[i])
+			a, exec := cs.commands.actions[spec], cs.counts.current
+			cs.counts.current = commandRef{id: a.id, ran: true}
+			a.local(cs, commands[i])
+			cs.counts.current = exec
 		}
 		start = end
 	}
@@ -127,8 +132,7 @@ func (cs *connState) committed(x *txnReplies, err error) (*txnReplies, error) {
 // afterCommit has the effects outside the grid, which an attempt must not have because it may be discarded.
 func (cs *connState) afterCommit(x *txnReplies) {
 	for _, text := range x.errorReplies {
-		cs.commands.errors.count(text)
-		cs.counts.fail(&cs.commands.meters, cs.counts.deferred(), text)
+		cs.countError(cs.counts.deferred(), text)
 	}
 	for _, m := range x.messages {
 		// Wait fails only if the connection or the member is closing, and then nobody gets the reply.

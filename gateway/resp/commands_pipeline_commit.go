@@ -34,7 +34,9 @@ func (cs *connState) shareCommit(pipeline []Command) (answered, apart int) {
 	if txns == nil {
 		return 0, 1
 	}
-	cs.flush()
+	cs.finishTimed()
+	_, cs.lastSpec = cs.commands.table.lookup(pipeline[0])
+	cs.session.setCommand(cs.lastSpec)
 	replies, err := cs.commitShared(txns)
 	switch {
 	case err == nil, errors.Is(err, grid.ErrIndeterminate):
@@ -42,6 +44,7 @@ func (cs *connState) shareCommit(pipeline []Command) (answered, apart int) {
 			cs.replyShared(txns[i], x, err)
 			answered += len(txns[i].sent)
 		}
+		cs.recordTimed()
 		return answered, 1
 	case len(replies) == 0 && !errors.Is(err, grid.ErrUnavailable): // the first has failed by itself
 		return 0, 1
@@ -87,8 +90,12 @@ func (cs *connState) replyShared(t pipelinedTxn, x *txnReplies, err error) {
 	for i, c := range t.sent {
 		spec, _ := cs.commands.table.Resolve(c)
 		cs.counts.begin()
-		cs.counts.current.op = cs.commands.actions[spec].op
-		switch last := i == len(t.sent)-1; {
+		a, last := cs.commands.actions[spec], i == len(t.sent)-1
+		cs.lastSpec, cs.counts.current.op, cs.counts.current.id, cs.counts.current.ran = spec, a.op, a.id, true
+		if i == 0 || last { // replyExec adds those between
+			cs.addTimed(a.id, c)
+		}
+		switch {
 		case !last && i == 0:
 			cs.out.OK()
 		case !last:

@@ -13,18 +13,17 @@ import (
 func serverActions() map[string]commandAction {
 	none := commandAction{local: func(cs *connState, _ Command) { cs.out.Array(0) }}
 	zero := commandAction{local: func(cs *connState, _ Command) { cs.out.Int(0) }}
-	ok := commandAction{local: func(cs *connState, _ Command) { cs.out.OK() }}
 	return map[string]commandAction{
 		"acl|cat":           {local: aclCat},
 		"acl|help":          {local: help},
 		"acl|whoami":        {local: func(cs *connState, _ Command) { cs.out.BulkString(cs.user()) }},
 		"config|get":        {local: configGet},
 		"config|help":       {local: help},
-		"config|resetstat":  {local: func(cs *connState, _ Command) { cs.commands.errors.reset(); cs.out.OK() }},
+		"config|resetstat":  {local: configResetStat},
 		"config|set":        {local: configSet},
 		"info":              {local: info},
 		"latency|help":      {local: help},
-		"latency|histogram": {local: func(cs *connState, _ Command) { cs.out.Map(0) }},
+		"latency|histogram": {local: latencyHistogram},
 		"latency|history":   none,
 		"latency|latest":    none,
 		"latency|reset":     zero,
@@ -34,10 +33,10 @@ func serverActions() map[string]commandAction {
 		"module|list":       none,
 		"object|help":       {local: help},
 		"role":              {local: role},
-		"slowlog|get":       none,
+		"slowlog|get":       {local: slowLogGet},
 		"slowlog|help":      {local: help},
-		"slowlog|len":       zero,
-		"slowlog|reset":     ok,
+		"slowlog|len":       {local: func(cs *connState, _ Command) { cs.out.Int(int64(cs.commands.slowLog.Len())) }},
+		"slowlog|reset":     {local: func(cs *connState, _ Command) { cs.commands.slowLog.Reset(); cs.out.OK() }},
 		"time":              {local: tellTime},
 		"wait":              {local: wait},
 	}
@@ -192,8 +191,7 @@ func (h *Commands) fixedSettings() map[string]string {
 // values. They have no effect.
 func ignoredSettings() map[string]string {
 	return map[string]string{
-		"appendfsync": "everysec", "slowlog-log-slower-than": "-1", "slowlog-max-len": "0",
-		"latency-monitor-threshold": "0", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
+		"appendfsync": "everysec", "latency-monitor-threshold": "0", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
 		"lazyfree-lazy-user-flush": "no", "lazyfree-lazy-expire": "no", "lazyfree-lazy-eviction": "no", "lazyfree-lazy-server-del": "no",
 		"hash-max-listpack-entries": "128", "hash-max-listpack-value": "64", "hash-max-ziplist-entries": "128", "hash-max-ziplist-value": "64",
 		"list-max-listpack-size": "-2", "set-max-intset-entries": "512", "zset-max-listpack-entries": "128", "zset-max-listpack-value": "64",
@@ -216,6 +214,7 @@ func (h *Commands) allSettings() map[string]string {
 	defer h.setting.mu.Unlock()
 	maps.Copy(all, h.setting.set)
 	maps.Copy(all, h.fixedSettings())
+	maps.Copy(all, h.slowLogSettings())
 	all[eventsSetting] = h.feed.events().String()
 	return all
 }
@@ -246,12 +245,21 @@ func configSet(cs *connState, c Command) {
 		return
 	}
 	facts, known := cs.commands.fixedSettings(), ignoredSettings()
+	var changes []func()
 	for i := 0; i < len(args); i += 2 {
 		name := strings.ToLower(string(args[i]))
-		if value, fixed := facts[name]; fixed && value != string(args[i+1]) {
-			cs.error("ERR CONFIG SET failed (possibly related to argument '" + quotable(args[i], refusalQuote) + "') - can't set immutable config")
+		change, reason := cs.commands.slowLogChange(name, args[i+1])
+		value, fixed := facts[name]
+		if fixed && value != string(args[i+1]) {
+			reason = "can't set immutable config"
+		}
+		switch _, ignored := known[name]; {
+		case reason != "":
+			cs.error("ERR CONFIG SET failed (possibly related to argument '" + quotable(args[i], refusalQuote) + "') - " + reason)
 			return
-		} else if _, ok := known[name]; !ok && !fixed && name != eventsSetting {
+		case change != nil:
+			changes = append(changes, change)
+		case !ignored && !fixed && name != eventsSetting:
 			cs.error("ERR Unknown option or number of arguments for CONFIG SET - '" + quotable(args[i], refusalQuote) + "'")
 			return
 		}
@@ -264,6 +272,9 @@ func configSet(cs *connState, c Command) {
 			cs.error(refusal)
 			return
 		}
+	}
+	for _, change := range changes {
+		change()
 	}
 	s := &cs.commands.setting
 	s.mu.Lock()

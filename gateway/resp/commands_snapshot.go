@@ -258,7 +258,7 @@ func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool
 		}
 		err := snap.finish(watches)
 		if err == nil && !snap.metMap() {
-			cs.out.Array(len(commands))
+			cs.beginExecReply(commands)
 			cs.writeReplies()
 			return true
 		}

@@ -418,7 +418,7 @@ func (cs *connState) waitContext(wait time.Duration) (context.Context, func()) {
 	if wait == 0 {
 		return cs.ctx, func() {}
 	}
-	return cs.session.Waiting(cs.ctx)
+	return cs.waiting()
 }
 
 // replyBlocking runs a request that may block until wait has passed or the connection ends. It

@@ -187,7 +187,7 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 	case err != nil:
 		cs.fail(err)
 	case failed < 0:
-		cs.out.Array(len(commands))
+		cs.beginExecReply(commands)
 		cs.writeReplies()
 	case failed < len(watches):
 		cs.out.NullArray()
@@ -239,11 +239,13 @@ func (x *declinedOps) note(err error) {
 func (cs *connState) stageQueued(c Command) {
 	spec, _ := cs.commands.table.Resolve(c)
 	cs.beginCommand(spec, c)
-	if a := cs.commands.actions[spec]; a.stage != nil {
+	a := cs.commands.actions[spec]
+	if cs.counts.queued = a.id; a.stage != nil {
 		a.stage(cs, c)
 	} else {
 		cs.queueLocal(a, c)
 	}
+	cs.counts.queued = 0
 }
 
 // queueLocal defers a local command until its turn to reply. A SELECT also applies immediately, for

@@ -45,6 +45,7 @@ type Client struct {
 
 	topics   topicCounts
 	tracking trackingSummary
+	command  *Spec // the running or latest command; nil if it was unknown
 }
 
 // trackingSummary is what CLIENT LIST shows of client tracking.
@@ -88,6 +89,15 @@ func (s *Session) update(change func(*Client)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.client)
+}
+
+// setCommand publishes the command that CLIENT LIST shows.
+func (s *Session) setCommand(spec *Spec) {
+	if s.client.command != spec {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.client.command = spec
+	}
 }
 
 // DB returns the selected database.
