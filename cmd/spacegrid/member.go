@@ -12,7 +12,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
@@ -34,6 +33,7 @@ member is permanently gone, declare it "lost" and then remove it.`,
 		a.memberChange(manage.Lost, "Declare a member permanently lost, so that its replicas are rebuilt"),
 		a.memberChange(manage.Remove, "Remove a drained or lost member that holds no replicas"),
 		a.mayStopCommand(),
+		a.profileCommand(),
 	)
 	return c
 }
@@ -62,7 +62,7 @@ func (a *app) mayStopCommand() *cobra.Command {
 				i := slices.IndexFunc(s.Members, func(m scale.Member) bool { return m.Name == args[0] })
 				switch {
 				case i < 0:
-					return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", args[0]), Hint: "spacegrid member list shows those there are"}
+					return manage.NoMember(args[0])
 				case s.Members[i].MayStop:
 					a.Notef("member %s may stop", args[0])
 					return nil

@@ -7,12 +7,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/status/profile"
 )
 
 // inspectTime is the timeout of an Inspect request other than "verify".
@@ -119,6 +121,9 @@ type digestView struct {
 }
 
 func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
+	if strings.HasPrefix(what, profile.Topic+" ") {
+		return inspectProfile(ctx, what)
+	}
 	limit := inspectTime
 	if what == "verify" {
 		limit = verifyAllTime

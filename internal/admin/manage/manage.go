@@ -57,7 +57,7 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 	m, ok := g.Router().State().Member(cluster.MemberID(name))
 	switch {
 	case !ok:
-		return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", name), Hint: "spacegrid member list shows those there are"}
+		return NoMember(name)
 	case do == Undrain:
 		return order(ctx, g, &cluster.DrainMember{Member: m.ID})
 	case do == Remove && m.State == cluster.Active:
@@ -70,6 +70,11 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 	return order(ctx, g, &cluster.DismissMember{
 		Member: m.ID, Incarnation: m.Incarnation, Lost: do == Lost, Leave: do == Leave, CopiesMayShrink: copiesMayShrink,
 	})
+}
+
+// NoMember returns the error for a name that no member has.
+func NoMember(name string) error {
+	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", name), Hint: "spacegrid member list shows those there are"}
 }
 
 // Set changes the settings that are not empty.

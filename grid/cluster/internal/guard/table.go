@@ -12,6 +12,8 @@ var inspectRights = map[string]access.Right{
 	"hot-keys": access.Read, // on the whole space that follows the word
 	// These go through all data.
 	"digest": access.Operate, "verify": access.Operate,
+	// It slows the member while it samples.
+	"profile": access.Operate,
 }
 
 // operateRights has what the verbs of Service.Operate take.
