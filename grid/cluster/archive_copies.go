@@ -16,9 +16,12 @@ import (
 // archiveSeq returns the change that a store must have reached to hold every archived entry of the
 // partition, or 0 if nothing is archived. Only the apply goroutine may call it.
 func (c *hostedPartition) archiveSeq() (least space.Seq) {
-	for _, def := range c.Definitions() {
-		if c.ArchivedCount(def.ID) > 0 {
-			least = max(least, c.ArchivedAt(def.ID))
+	if !c.Archives() {
+		return 0
+	}
+	for _, id := range c.SpaceIDs() {
+		if c.ArchivedCount(id) > 0 {
+			least = max(least, c.ArchivedAt(id))
 		}
 	}
 	return least

@@ -226,6 +226,8 @@ type leadership struct {
 	loadMeter loadMeter
 	hotKeys   hotKeyLeader
 	flushed   atomic.Uint64 // the sum of the partitions' seqs at the last flush: see view_member.go
+	// definedStale says that a request may have applied a definition after the leaderLoop had applied a newer one.
+	definedStale atomic.Bool
 
 	// The remaining fields belong to the leader's goroutine.
 	loop       *leaderLoop

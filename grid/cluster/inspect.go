@@ -67,6 +67,7 @@ type groupView struct {
 	// These fields are used for samples.
 	raft    replica.GroupStatus
 	content *overview.Content // nil if it is not known
+	used    map[space.ID]bool // the sampled spaces that have had entries
 }
 
 // voters returns the identities of the voting members.
@@ -234,6 +235,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		shown := &v.Groups[len(v.Groups)-1]
 		err := h.group.Inspect(ctx, func() {
 			shown.content = &overview.Content{Partitions: make(map[int]int64, shown.Partitions)}
+			shown.used = usedSpaces(h.fsm.all(), s)
 			for _, p := range sortedPartitions(h.fsm.all()) {
 				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)

@@ -84,7 +84,7 @@ func (in inspector) Sample() *overview.Sample {
 	var stalled time.Duration
 	for _, g := range status.Groups {
 		if g.content != nil {
-			if g.content.Spaces = in.sizes(g.Group); !in.sampleJobs(ctx, g.Group, g.content) {
+			if g.content.Spaces = in.sizes(g.Group, g.used); !in.sampleJobs(ctx, g.Group, g.content) {
 				g.content = nil
 			}
 		}
@@ -110,8 +110,23 @@ func partitionNumbers(ps []space.PartitionID) (numbers []int) {
 	return numbers
 }
 
+// usedSpaces returns those of the first overview.MaxSpaces spaces that have had an entry in one of the partitions. Only
+// the apply goroutine may call it.
+func usedSpaces(partitions map[space.PartitionID]*hostedPartition, s *State) map[space.ID]bool {
+	used := map[space.ID]bool{}
+	for _, p := range partitions {
+		for id := range p.UsedSpaceIDs() {
+			if len(s.Spaces) > overview.MaxSpaces && id >= s.Spaces[overview.MaxSpaces].ID {
+				break
+			}
+			used[id] = true
+		}
+	}
+	return used
+}
+
 // sizes reads the per-space counters of a group's partitions, concurrently with writes.
-func (in inspector) sizes(g GroupID) map[string]overview.Size {
+func (in inspector) sizes(g GroupID, used map[space.ID]bool) map[string]overview.Size {
 	h := in.n.groups[g].Load()
 	if h == nil {
 		return nil
@@ -120,6 +135,9 @@ func (in inspector) sizes(g GroupID) map[string]overview.Size {
 	s := in.n.control.State()
 	spaces := s.Spaces
 	for i := range min(len(spaces), overview.MaxSpaces) {
+		if !used[spaces[i].ID] {
+			continue
+		}
 		var size overview.Size
 		for id, p := range h.fsm.all() {
 			if int(id) >= len(s.Table) || s.Table[id] != g {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -11,16 +10,95 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// definitionWait is how long a command for an unknown space waits for the definition to reach this
-// member.
-const definitionWait = time.Second
+const (
+	// definitionWait is how long a command for an unknown space waits for the definition to reach this
+	// member.
+	definitionWait = time.Second
+	// defineBatchSpaces ends a batch of partitions once it has compared that many definitions. Requests run between
+	// batches, and the proposal queue has room for them.
+	defineBatchSpaces = 2048
+	// defineTime is how long a round keeps starting batches, before the leader's other tasks get their turn.
+	defineTime = 100 * time.Millisecond
+)
 
-// appliedConfig is the part of the control state that was last applied to the group's partitions.
+// appliedConfig is the part of a control state that is applied to partitions.
 type appliedConfig struct {
 	spaces []space.Definition
 	sinks  []Sink
 	level  space.Level
 	known  bool
+}
+
+func (c *appliedConfig) is(s *State) bool {
+	return c.known && c.level == s.Level && sameList(c.spaces, s.Spaces) && sameList(c.sinks, s.Sinks)
+}
+
+// defineProgress records which control state each partition is in line with, so that a change costs only the spaces
+// that it concerns. The zero value knows of no partition.
+type defineProgress struct {
+	all  appliedConfig // the latest that all partitions have reached
+	of   map[space.PartitionID]appliedConfig
+	next space.PartitionID // batches go round the partitions from here
+}
+
+// defineBatch brings some partitions in line with one control state.
+type defineBatch struct {
+	config     appliedConfig
+	partitions []space.PartitionID
+	commands   []systemCommand
+	compared   int  // definitions
+	last       bool // no other partition is behind
+}
+
+// plan returns the next batch. partitions ascend. Only the apply goroutine may call it.
+func (d *defineProgress) plan(partitions []*hostedPartition, s *State) defineBatch {
+	b := defineBatch{config: appliedConfig{s.Spaces, s.Sinks, s.Level, true}}
+	first := max(0, slices.IndexFunc(partitions, func(p *hostedPartition) bool { return p.ID() >= d.next }))
+	since, changed := s.Spaces, []space.ID(nil) // neighbours have usually reached the same state
+	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
+		had := d.of[p.ID()]
+		if had.is(s) {
+			continue
+		}
+		if b.compared >= defineBatchSpaces {
+			return b
+		}
+		var commands []space.Command
+		enough := false
+		if had.known {
+			if !sameList(since, had.spaces) {
+				since, changed = had.spaces, changedSpaces(had.spaces, s.Spaces)
+			}
+			commands, enough = lackingAmong(p.Partition, s, changed)
+			b.compared += len(changed)
+		}
+		if !enough {
+			commands = lacking(p.Partition, s)
+			b.compared += len(s.Spaces)
+		}
+		b.partitions = append(b.partitions, p.ID())
+		for _, c := range commands {
+			b.commands = append(b.commands, systemCommand{p.ID(), c})
+		}
+	}
+	b.last = true
+	return b
+}
+
+// note records the outcome of a batch. After a failure the next batch also moves on, so that one partition does not
+// hold up the others.
+func (d *defineProgress) note(b *defineBatch, applied bool) {
+	if d.of == nil {
+		d.of = map[space.PartitionID]appliedConfig{}
+	}
+	for _, id := range b.partitions {
+		if d.next = id + 1; applied {
+			d.of[id] = b.config
+		}
+	}
+	if applied && b.last {
+		d.all = b.config
+	}
 }
 
 // sameList reports whether two lists of the control state are the same slice. That is enough to
@@ -32,88 +110,22 @@ func sameList[T any](a, b []T) bool {
 // define applies the level, spaces and sinks of the control state to the partitions that lack them.
 // It does nothing if they have not changed.
 func (lp *leaderLoop) define(ctx context.Context) error {
-	s := lp.control.State()
-	if lp.applied.known && lp.applied.level == s.Level && sameList(lp.applied.spaces, s.Spaces) && sameList(lp.applied.sinks, s.Sinks) {
-		return nil
+	if lp.l.definedStale.Swap(false) {
+		lp.defined = defineProgress{}
 	}
-	var commands []systemCommand
-	err := lp.group.Inspect(ctx, func() {
+	for begun := time.Now(); !lp.defined.all.is(lp.control.State()) && time.Since(begun) < defineTime; {
+		var b defineBatch
 		// Read the state again: a write may have applied a newer one while Inspect was waiting.
-		s = lp.control.State()
-		for _, p := range sortedPartitions(lp.fsm.all()) {
-			for _, c := range lacking(p.Partition, s) {
-				commands = append(commands, systemCommand{p.ID(), c})
-			}
+		if err := lp.group.Inspect(ctx, func() { b = lp.defined.plan(sortedPartitions(lp.fsm.all()), lp.control.State()) }); err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return err
+		err := lp.proposeSystem(ctx, lp.l, b.commands)
+		if lp.defined.note(&b, err == nil); err != nil || b.last {
+			return err
+		}
 	}
-	if err := lp.proposeSystem(ctx, lp.l, commands); err != nil {
-		return err
-	}
-	lp.applied = appliedConfig{spaces: s.Spaces, sinks: s.Sinks, level: s.Level, known: true}
 	return nil
 }
-
-// lacking returns the commands that bring a partition's level, definitions and sinks in line with the
-// control state. Only the apply goroutine may call it.
-func lacking(p *space.Partition, s *State) []space.Command {
-	defs := p.Definitions()
-	have := map[space.ID][]byte{}
-	for i := range defs {
-		have[defs[i].ID] = definitionBytes(&defs[i])
-	}
-	commands := append(raising(p, s), dropping(defs, s)...)
-	for i := range s.Spaces {
-		if d := &s.Spaces[i]; !bytes.Equal(have[d.ID], definitionBytes(d)) && !replaced(defs, d) {
-			commands = append(commands, space.DefineCommand(d))
-		}
-	}
-	sinks := p.Status().Sinks
-	for _, k := range s.Sinks {
-		if !slices.Contains(sinks, k.Sink) {
-			commands = append(commands, space.SinkCommand(k.Sink))
-		}
-	}
-	for _, k := range sinks {
-		gone := k.ID <= s.LastSink && !slices.ContainsFunc(s.Sinks, func(x Sink) bool { return x.ID == k.ID })
-		if gone {
-			commands = append(commands, space.SinkCommand(space.Sink{ID: k.ID}))
-		}
-	}
-	return commands
-}
-
-// raising returns the command that raises a partition's level, if it is behind. It must come first,
-// because definitions may depend on the level.
-func raising(p *space.Partition, s *State) []space.Command {
-	if p.Level() >= s.Level {
-		return nil
-	}
-	return []space.Command{space.LevelCommand(s.Level)}
-}
-
-// dropping returns the commands that drop deleted spaces from a partition. The partition may know a
-// space that this member has not seen yet, so a space counts as deleted only if its ID has been
-// assigned and is not in use.
-func dropping(defs []space.Definition, s *State) (commands []space.Command) {
-	for i := range defs {
-		if _, ok := s.SpaceByID(defs[i].ID); !ok && defs[i].ID <= s.LastSpace {
-			commands = append(commands, space.DropCommand(defs[i].ID))
-		}
-	}
-	return commands
-}
-
-// replaced reports whether a partition has a newer space of the same name, which means that this
-// member has not seen the old one's deletion yet. Defining the old space again would put its drop
-// after writes to the new one.
-func replaced(defs []space.Definition, def *space.Definition) bool {
-	return slices.ContainsFunc(defs, func(d space.Definition) bool { return d.Name == def.Name && d.ID > def.ID })
-}
-
-func definitionBytes(d *space.Definition) []byte { return space.DefineCommand(d).Ops[0].Value }
 
 // ensureDefined applies the definition of a space to a partition before a command that uses the space
 // is proposed. It does nothing if the partition has the space or the space was deleted. If the
@@ -131,7 +143,11 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 		changed := h.n.states.Changed()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
-			if err := h.proposeSystem(ctx, l, defining(p.Partition, s, def)); err != nil {
+			err := h.proposeSystem(ctx, l, defining(p.Partition, s, def))
+			if since := changedSpaces(s.Spaces, h.n.control.State().Spaces); slices.Contains(since, id) || slices.Contains(since, def.DeadLetter) {
+				l.definedStale.Store(true)
+			}
+			if err != nil {
 				return fmt.Errorf("%w: space %q is not defined in partition %d yet: %w", ErrUnavailable, def.Name, p.ID(), rpc.WithoutDoubt(err))
 			}
 			return nil
@@ -145,28 +161,6 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 			return fmt.Errorf("%w: this member has not heard of space %d yet", ErrUnavailable, id)
 		}
 	}
-}
-
-// defining returns the commands that define a space in a partition. The order matters:
-//
-//   - Deleted spaces are dropped first. One may have had the same name, and a sink that stores rows
-//     by name would otherwise delete the new rows.
-//   - The dead-letter space comes next. Otherwise an entry whose last attempt fails would not find it
-//     and would stay where it is.
-func defining(p *space.Partition, s *State, def *space.Definition) (commands []systemCommand) {
-	defs := p.Definitions()
-	if replaced(defs, def) {
-		return nil
-	}
-	for _, c := range append(raising(p, s), dropping(defs, s)...) {
-		commands = append(commands, systemCommand{p.ID(), c})
-	}
-	if dead, ok := s.SpaceByID(def.DeadLetter); ok {
-		if !p.Has(dead.ID) {
-			commands = append(commands, systemCommand{p.ID(), space.DefineCommand(dead)})
-		}
-	}
-	return append(commands, systemCommand{p.ID(), space.DefineCommand(def)})
 }
 
 // ensureAllDefined calls ensureDefined for every space that ops use.

@@ -24,7 +24,7 @@ type leaderLoop struct {
 
 	rounds   uint64 // rounds begun in this term
 	exchange replicaExchange
-	applied  appliedConfig
+	defined  defineProgress
 	reviewed rightsReview
 	trim     changelogTrimmer
 	offered  time.Time // the last attempt to transfer leadership to the preferred replica
@@ -118,7 +118,7 @@ func (lp *leaderLoop) regroup(ctx context.Context) error {
 	before := lp.l.partitions
 	err := lp.replica.regroup(ctx, lp.l)
 	if lp.l.partitions != before {
-		lp.applied.known = false
+		lp.defined = defineProgress{}
 		clear(lp.archiver.stocked)
 	}
 	return err

@@ -211,8 +211,8 @@ func (h *groupReplica) checkModes(p *hostedPartition, ops []space.Op) error {
 			continue
 		}
 		// An earlier leader has defined the space in the partition, and this member's control state lags.
-		for _, def := range p.Definitions() {
-			if err := def.CheckMode(&ops[i]); err != nil && def.ID == ops[i].Space {
+		if def := p.Definition(ops[i].Space); def != nil {
+			if err := def.CheckMode(&ops[i]); err != nil {
 				return err
 			}
 		}

@@ -44,10 +44,8 @@ func checkPlacement(s *State, p *hostedPartition, ops []space.Op) error {
 // homeOf is [State.Home], also for a space that p knows before this member's control state does. p may be nil.
 func homeOf(s *State, p *hostedPartition, id space.ID) (space.PartitionID, bool) {
 	if id > s.LastSpace && p != nil {
-		for _, def := range p.Definitions() {
-			if def.ID == id && def.Together {
-				return def.PartitionOf(nil, len(s.Table)), true
-			}
+		if def := p.Definition(id); def != nil && def.Together {
+			return def.PartitionOf(nil, len(s.Table)), true
 		}
 	}
 	return s.Home(id)

@@ -108,10 +108,7 @@ func (p *Partition) catchUp() {
 // calm reports whether there is nothing at all that catchUp looks at.
 func (p *Partition) calm() bool {
 	n := p.waits.ends.Len() + p.waits.offers.waiting.Len() + p.claims.deadlines.Len() + p.txns.ends.Len() + len(p.unbuilt)
-	for _, sp := range p.spaces.Load().all {
-		n += sp.leases.Len()
-	}
-	return n == 0
+	return !p.active.anyLease() && n == 0
 }
 
 // run carries out a command that is not a repeat and returns its reply, kept if
@@ -713,7 +710,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 // these in the order of space, deadline and order: at most limit of both.
 func (p *Partition) expire(limit int) {
 	limit = p.endClaims(limit)
-	for _, sp := range p.spaces.Load().all {
+	for _, sp := range p.active.expiring {
 		if sp.def.Mode == Eventual {
 			sp.expired.trim(&sp.def, p.clock)
 		}

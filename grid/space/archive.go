@@ -113,6 +113,7 @@ func (sp *entries) archives() bool { return sp.def.MemoryLimit > 0 || sp.archive
 func (p *Partition) countArchived(sp *entries, by int64) {
 	sp.archived.count.Add(by)
 	p.absent.total += by
+	p.archivedEntries.Add(by)
 }
 
 // removed notes that the entry under a key has been removed, by the last change.
@@ -214,12 +215,7 @@ func (p *Partition) ArchivedAt(id ID) Seq {
 // Archives reports whether entries of a space are, or may come to be, in the archive.
 // Any goroutine may call it.
 func (p *Partition) Archives() bool {
-	for _, sp := range p.spaces.Load().all {
-		if sp.archives() {
-			return true
-		}
-	}
-	return false
+	return p.spaces.Load().limited > 0 || p.archivedEntries.Load() > 0
 }
 
 // ArchivesSpace reports whether entries of one space are, or may come to be, in the

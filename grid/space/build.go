@@ -45,14 +45,22 @@ const (
 // goroutine that applies may call it.
 func (p *Partition) Building() bool { return len(p.unbuilt) > 0 }
 
-// noteUnbuilt notes which spaces have unfinished indexes, ascending.
-func (p *Partition) noteUnbuilt() {
-	p.unbuilt = nil
-	for _, sp := range p.spaces.Load().all {
-		if slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return !x.built() }) {
-			p.unbuilt = append(p.unbuilt, sp.def.ID)
+// noteUnbuilt brings the list of spaces with unfinished indexes up to date for one space.
+func (p *Partition) noteUnbuilt(id ID) {
+	i, listed := slices.BinarySearch(p.unbuilt, id)
+	switch sp := p.space(id); {
+	case sp != nil && !sp.built():
+		if !listed {
+			p.unbuilt = slices.Insert(p.unbuilt, i, id)
 		}
+	case listed:
+		p.unbuilt = slices.Delete(p.unbuilt, i, i+1)
 	}
+}
+
+// built reports whether all indexes of a space are finished.
+func (sp *entries) built() bool {
+	return !slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return !x.built() })
 }
 
 // build takes unfinished indexes further by at most limit entries.
@@ -68,7 +76,7 @@ func (p *Partition) build(limit int) {
 			}
 		}
 	}
-	p.noteUnbuilt()
+	p.unbuilt = slices.DeleteFunc(p.unbuilt, func(id ID) bool { return p.space(id).built() })
 }
 
 // extend builds an index further by at most limit entries and returns what is

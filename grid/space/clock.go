@@ -25,7 +25,7 @@ func (p *Partition) Zero() int64 { return p.wall - int64(p.wallAt) }
 // Leased reports whether any entry has a lease that ends, claimed and locked ones included.
 // Only the goroutine that applies may call it.
 func (p *Partition) Leased() bool {
-	for _, sp := range p.spaces.Load().all {
+	for _, sp := range p.active.expiring {
 		if _, _, ok := sp.leases.Min(); ok {
 			return true
 		}

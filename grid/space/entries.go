@@ -20,6 +20,9 @@ type entries struct {
 	structures *structureTable
 	expired    *expiredEntries // empty unless the space is eventual
 	seed       maphash.Seed
+	// active is nil outside a partition. expiring and used say which of its lists have this space.
+	active         *activeSpaces
+	expiring, used bool
 }
 
 func newEntries(def Definition, seed maphash.Seed) *entries {
@@ -56,6 +59,7 @@ func (sp *entries) put(e *Entry, old arena.Record, existed bool, standIn *arena.
 	}, e.Value)
 	if e.Order >= sp.nextOrder { // a store of the same would take the line from other cores
 		sp.nextOrder = e.Order + 1
+		sp.listUsed()
 	}
 	if !shown && !e.Claimed {
 		sp.index(e)

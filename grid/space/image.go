@@ -58,7 +58,7 @@ type Image struct {
 }
 
 type imageSpace struct {
-	def Definition
+	def *Definition
 	// places is the next order number, and how far each index has come.
 	places     []byte
 	table      *arena.Image
@@ -74,9 +74,11 @@ func (p *Partition) Image() *Image {
 		claims: p.claims.freeze(), waiting: p.waits.freeze(), txns: p.txns.freeze(),
 	}
 	img.archive = p.freezeArchive()
-	for _, sp := range p.spaces.Load().all {
+	all := p.spaces.Load().all
+	img.spaces = make([]imageSpace, 0, len(all))
+	for _, sp := range all {
 		img.spaces = append(img.spaces, imageSpace{
-			def: sp.def.Clone(), places: sp.appendPlaces(nil), table: sp.table.Image(), structures: sp.structures.freeze(),
+			def: &sp.def, places: sp.appendPlaces(nil), table: sp.table.Image(), structures: sp.structures.freeze(),
 			expired: sp.expired.freeze(),
 		})
 	}
@@ -149,7 +151,7 @@ func (img *Image) Export(w io.Writer) error {
 	entries := uint64(0)
 	for i := range img.spaces {
 		sp := &img.spaces[i]
-		s.write(sectionSpace, append(appendDefinition(nil, &sp.def), sp.places...))
+		s.write(sectionSpace, append(appendDefinition(nil, sp.def), sp.places...))
 		for r := range sp.table.Ascend() {
 			e := entryOf(r)
 			entries++
@@ -257,7 +259,7 @@ func (img *Image) DigestInSteps(step func()) Digest {
 	content.Write(buf)
 	for i := range img.spaces {
 		sp := &img.spaces[i]
-		content.Write(appendDefinition(buf[:0], &sp.def))
+		content.Write(appendDefinition(buf[:0], sp.def))
 		for r := range sp.table.Ascend() {
 			e := entryOf(r)
 			buf = AppendEntry(buf[:0], &e)

@@ -108,7 +108,7 @@ func hashValue(h *maphash.Hash, v []byte) {
 // it.
 func (sp *entries) index(e *Entry) {
 	if e.Deadline != Never {
-		sp.leases.Insert(uint64(e.Deadline), e.Order)
+		sp.addLease(e.Deadline, e.Order)
 	}
 	for _, x := range sp.indexes {
 		sp.enter(x, e)
@@ -148,7 +148,7 @@ func (sp *entries) reindex(old arena.Record, e *Entry) {
 			sp.leases.Delete(uint64(d), e.Order)
 		}
 		if e.Deadline != Never {
-			sp.leases.Insert(uint64(e.Deadline), e.Order)
+			sp.addLease(e.Deadline, e.Order)
 		}
 	}
 	for _, x := range sp.indexes {

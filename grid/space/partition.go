@@ -3,7 +3,6 @@ package space
 import (
 	"cmp"
 	"hash/maphash"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -45,10 +44,13 @@ type Partition struct {
 	txns     transactions
 	absent   absences
 	readers  readerState
+	// archivedEntries is the number of archived entries, for other goroutines.
+	archivedEntries atomic.Int64
 
 	seed maphash.Seed // of key tables and indexes; never leaves the process
 	// unbuilt names the spaces with an index that is still being built.
 	unbuilt    []ID
+	active     activeSpaces
 	predicates predicates // scratch: decoded before
 
 	_ [prefetch.LineBytes]byte
@@ -66,20 +68,6 @@ type applied struct {
 	prep   *prepared // scratch of Apply
 	mark   uint64    // of the last command, if it was an OpDigest
 	unread error     // why the last command could not be read
-}
-
-// spaces never change once they are published, so that they are read without a lock.
-type spaces struct {
-	byID map[ID]*entries
-	all  []*entries // ascending by id: every command looks through them
-	// near has most of byID once more, each at its id modulo the length, to be found without a search.
-	near   [8]nearSpace
-	onMiss bool // one of them loads rows on a miss
-}
-
-type nearSpace struct {
-	id ID
-	*entries
 }
 
 // Position is a place in one history.
@@ -154,7 +142,7 @@ func (p *Partition) Status() Status {
 	if p.epoch > 0 {
 		s.Wall = time.Unix(0, p.wall).Add(p.clock.Sub(p.wallAt)).UTC()
 	}
-	for _, sp := range p.spaces.Load().all {
+	for _, sp := range p.active.used {
 		s.Entries += sp.table.Len()
 		s.Bytes += sp.size()
 	}
@@ -296,39 +284,12 @@ func (p *Partition) NextDeadline() Time {
 			next = Time(d)
 		}
 	}
-	for _, sp := range p.spaces.Load().all {
+	for _, sp := range p.active.expiring {
 		if d, _, ok := sp.leases.Min(); ok && (next == Never || Time(d) < next) {
 			next = Time(d)
 		}
 	}
 	return next
-}
-
-// space returns the entries of a space, or nil.
-func (p *Partition) space(id ID) *entries {
-	s := p.spaces.Load()
-	if near := &s.near[int(id%ID(len(s.near)))]; near.id == id {
-		return near.entries
-	}
-	return s.byID[id]
-}
-
-// setSpace adds, replaces or (nil) removes a space.
-func (p *Partition) setSpace(id ID, sp *entries) {
-	s := &spaces{byID: map[ID]*entries{}}
-	maps.Copy(s.byID, p.spaces.Load().byID)
-	if sp == nil {
-		delete(s.byID, id)
-	} else {
-		s.byID[id] = sp
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.byID)) {
-		s.all = append(s.all, s.byID[id])
-		s.onMiss = s.onMiss || s.byID[id].def.Source.OnMiss
-		s.near[int(id%ID(len(s.near)))] = nearSpace{id, s.byID[id]}
-	}
-	p.spaces.Store(s)
-	p.noteUnbuilt()
 }
 
 func entryOf(r arena.Record) Entry {

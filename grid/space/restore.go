@@ -407,6 +407,7 @@ func (l *Loader) Add(id ID, e Entry) error {
 		return &CorruptError{What: "loaded state: entry"}
 	}
 	sp.nextOrder = max(sp.nextOrder, e.Order+1)
+	sp.listUsed()
 	if l.partitions > 0 && sp.filled(l.partitions) && e.Deadline == Never && !e.Kind.IsStructure() && !l.holds(id, e.Key) {
 		l.p.countArchived(sp.entries, 1)
 		return nil

@@ -27,7 +27,7 @@ const (
 const markerLease = time.Second
 
 // LoadsOnMiss reports whether any space of the partition has Source.OnMiss. Any goroutine may call it.
-func (p *Partition) LoadsOnMiss() bool { return p.spaces.Load().onMiss }
+func (p *Partition) LoadsOnMiss() bool { return p.spaces.Load().onMiss > 0 }
 
 // missesRows reports whether a command needs a row that has not been looked up.
 func (p *Partition) missesRows(c *Command) bool {

@@ -139,7 +139,9 @@ func (p *Partition) applyDefine(o *Op) Code {
 
 // replaced reports whether there is a later space of the same name.
 func (p *Partition) replaced(def *Definition) bool {
-	return slices.ContainsFunc(p.spaces.Load().all, func(sp *entries) bool { return sp.def.ID > def.ID && sp.def.Name == def.Name })
+	s := p.spaces.Load()
+	first, _ := slices.BinarySearch(s.ids, def.ID)
+	return slices.ContainsFunc(s.all[first:], func(sp *entries) bool { return sp.def.ID > def.ID && sp.def.Name == def.Name })
 }
 
 func (p *Partition) applyDrop(o *Op) Code {

@@ -168,7 +168,7 @@ func (p *Partition) unlock(k *preparedKey) {
 	}
 	delete(p.txns.locks, at)
 	if sp, r, ok := p.leased(k); ok {
-		sp.leases.Insert(uint64(r.Deadline()), r.Order())
+		sp.addLease(Time(r.Deadline()), r.Order())
 	}
 }
 

@@ -32,6 +32,8 @@ type record struct {
 	reader  *reader.Reader
 	node    atomic.Pointer[cluster.Node] // nil until the member is open
 	restore storeRestore
+	// boundTo is the cluster of the last Bind; nil before the first.
+	boundTo atomic.Pointer[cluster.ClusterID]
 }
 
 var (
@@ -206,18 +208,34 @@ var ErrForeignStore = errors.New("grid: the store in the data directory belongs 
 // Bind implements cluster.Store. A store stays with the cluster that it was bound
 // to first: what it holds may be all that is left of that one.
 func (r *record) Bind(_ context.Context, g cluster.StoredGrid) error {
-	old, err := r.account()
-	if err != nil {
+	if err := r.checkCluster(g.Cluster); err != nil {
 		return err
-	}
-	if !old.Cluster.IsZero() && old.Cluster != g.Cluster {
-		return fmt.Errorf("%w: %s, not %s", ErrForeignStore, old.Cluster, g.Cluster)
 	}
 	b, err := encodeAccount(&g)
-	if err != nil {
-		return err
+	if err == nil {
+		err = r.store.SetMeta(store.MetaCluster, b)
 	}
-	return r.store.SetMeta(store.MetaCluster, b)
+	if err == nil {
+		r.boundTo.Store(new(g.Cluster))
+	}
+	return err
+}
+
+// checkCluster fails if the store belongs to another cluster. It reads the store only until the first Bind, because
+// that reads every space of every partition.
+func (r *record) checkCluster(id cluster.ClusterID) error {
+	has := r.boundTo.Load()
+	if has == nil {
+		old, err := r.account()
+		if err != nil {
+			return err
+		}
+		has = &old.Cluster
+	}
+	if !has.IsZero() && *has != id {
+		return fmt.Errorf("%w: %s, not %s", ErrForeignStore, *has, id)
+	}
+	return nil
 }
 
 // encodeAccount is the inverse of DecodeAccount.

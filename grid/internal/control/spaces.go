@@ -49,7 +49,7 @@ func (d *draft) checkSpaceCount(n int) Reply {
 func (d *draft) addSpace(def *space.Definition) space.ID {
 	d.LastSpace++
 	def.ID = d.LastSpace
-	d.setSpaces(append(slices.Clone(d.Spaces), *def)) // IDs only grow, so the end is its place
+	d.appendSpace(def) // IDs only grow, so the end is its place
 	d.changed = true
 	return def.ID
 }

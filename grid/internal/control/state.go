@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"strings"
@@ -365,6 +366,22 @@ func (s *State) setSpaces(defs []space.Definition) {
 	for i := range defs {
 		s.named[defs[i].Name] = i
 	}
+}
+
+// appendSpace adds a definition with the highest ID. Earlier states share the list's array and do not see beyond their
+// length, so it is copied only if it is full, or if another successor of the same state has used the next element.
+func (s *State) appendSpace(def *space.Definition) {
+	defs, n := s.Spaces, len(s.Spaces)
+	if n < cap(defs) && defs[:n+1][n].ID != 0 {
+		defs = slices.Clip(defs)
+	}
+	defs = append(defs, *def)
+	if n == 0 || def.Together {
+		s.setSpaces(defs)
+		return
+	}
+	s.Spaces, s.named = defs, maps.Clone(s.named)
+	s.named[def.Name] = n
 }
 
 // SpaceByID finds a definition by its ID.

@@ -1,0 +1,127 @@
+package cluster
+
+import (
+	"math/rand/v2"
+	"runtime"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// defineModel runs the leader's batches on bare partitions.
+type defineModel struct {
+	defineProgress
+	partitions []*hostedPartition
+	state      State
+	compared   int
+}
+
+func newDefineModel(partitions int) *defineModel {
+	m := &defineModel{}
+	for id := range partitions {
+		m.partitions = append(m.partitions, &hostedPartition{Partition: space.New(space.PartitionID(id), space.History{1})})
+	}
+	return m
+}
+
+func (m *defineModel) create() {
+	m.state.LastSpace++
+	m.state.Spaces = append(m.state.Spaces, space.Definition{ID: m.state.LastSpace, Name: "s" + strconv.Itoa(int(m.state.LastSpace))})
+}
+
+func (m *defineModel) apply(commands []systemCommand) {
+	for i := range commands {
+		m.partitions[commands[i].partition].Apply(0, &commands[i].command)
+	}
+}
+
+func (m *defineModel) batch() defineBatch {
+	b := m.plan(m.partitions, &m.state)
+	m.apply(b.commands)
+	m.note(&b, true)
+	m.compared += b.compared
+	return b
+}
+
+// Creating a space compares one definition in each partition, and a backlog is proposed in bounded batches.
+func TestDefiningSpacesIsLinear(t *testing.T) {
+	const partitions, half = 4, space.MaxSpaces / 2
+	m := newDefineModel(partitions)
+	for range half {
+		m.create()
+		m.batch()
+	}
+	for range half {
+		m.create()
+	}
+	for !m.all.is(&m.state) {
+		if b := m.batch(); len(b.commands) > defineBatchSpaces {
+			t.Fatalf("a batch of %d commands", len(b.commands))
+		}
+	}
+	if m.compared != partitions*space.MaxSpaces || len(m.partitions[partitions-1].SpaceIDs()) != space.MaxSpaces {
+		t.Errorf("%d comparisons for %d spaces in %d partitions", m.compared, space.MaxSpaces, partitions)
+	}
+}
+
+// Whatever happens between two rounds, and whichever batches fail, a complete round leaves nothing for a comparison
+// of all spaces to find.
+func TestDefiningOnlyChangesMissesNothing(t *testing.T) {
+	random, m := rand.New(rand.NewPCG(5, 6)), newDefineModel(3)
+	for step := range 3000 {
+		spaces := append([]space.Definition(nil), m.state.Spaces...)
+		switch n, at := random.IntN(7), random.IntN(len(spaces)+1); {
+		case n == 0 || at == len(spaces):
+			m.create()
+		case n == 1:
+			m.state.Spaces = append(spaces[:at], spaces[at+1:]...)
+		case n == 2:
+			spaces[at].ScanLimit, m.state.Spaces = step, spaces
+		case n == 3: // a write comes before the round
+			if p := m.partitions[step%3].Partition; !p.Has(spaces[at].ID) {
+				m.apply(defining(p, &m.state, &spaces[at]))
+			}
+		case n == 4:
+			m.note(new(m.plan(m.partitions, &m.state)), false)
+		case n == 5:
+			m.batch()
+			for _, p := range m.partitions {
+				if left := lacking(p.Partition, &m.state); len(left) > 0 {
+					t.Fatalf("step %d: partition %d lacks %+v", step, p.ID(), left)
+				}
+			}
+		}
+	}
+}
+
+// An idle member allocates little more with many empty spaces than with one: nothing is done for each space in each
+// partition.
+func TestIdleSpacesCostLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions, spaces = 32, 256
+		n := alone(t, NodeConfig{Partitions: partitions})
+		idle := func() uint64 {
+			time.Sleep(time.Minute)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			for range 10 {
+				time.Sleep(time.Second)
+				inspector{n}.Sample()
+			}
+			runtime.ReadMemStats(&after)
+			return after.TotalAlloc - before.TotalAlloc
+		}
+		few := idle()
+		for i := range spaces {
+			if _, err := n.Router().Control(t.Context(), &CreateSpace{Definition: space.Definition{Name: "s" + strconv.Itoa(i)}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if many := idle(); many > few+10*partitions*spaces*16 {
+			t.Errorf("ten idle seconds allocate %d bytes with %d spaces, and %d with one", many, spaces, few)
+		}
+	})
+}
