@@ -32,6 +32,8 @@ member is permanently gone, declare it "lost" and then remove it.`,
 		a.memberChange(manage.Leave, "Drain a member and remove it; its process then exits, or waits with --after-leave wait"),
 		a.memberChange(manage.Lost, "Declare a member permanently lost, so that its replicas are rebuilt"),
 		a.memberChange(manage.Remove, "Remove a drained or lost member that holds no replicas"),
+		a.drainLeadersCommand(),
+		a.memberChange(manage.UndrainLeaders, "Let a member lead again after drain-leaders"),
 		a.mayStopCommand(),
 		a.profileCommand(),
 	)
@@ -45,9 +47,34 @@ func (a *app) showMembers(s *scale.Status) error {
 		if !m.AwaySince.IsZero() {
 			away = m.AwaySince.Format(time.RFC3339)
 		}
-		t.Add(m.Name, m.State, m.Voter, commaList(m.Replicas), commaList(m.Leads), away)
+		leads := commaList(m.Leads)
+		if m.AvoidsLeading != "" {
+			leads += " (" + m.AvoidsLeading + ")"
+		}
+		t.Add(m.Name, m.State, m.Voter, commaList(m.Replicas), leads, away)
 	}
 	return a.Show(s.Members, t)
+}
+
+func (a *app) drainLeadersCommand() *cobra.Command {
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: manage.DrainLeaders + " MEMBER", Short: "Move the leaderships off a member, but leave its replicas there", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.manage(c, func(ctx context.Context, g *grid.Grid) error {
+				if err := manage.Member(ctx, g, manage.DrainLeaders, args[0], false); err != nil {
+					return err
+				}
+				if wait > 0 {
+					return a.awaitScale(c.Context(), g, wait, func(s *scale.Status) bool { return s.LedByOthers(args[0]) })
+				}
+				a.Notef("started; spacegrid member list shows the leaders")
+				return nil
+			})
+		},
+	}
+	c.Flags().DurationVar(&wait, "wait", 0, "how long to wait until other members lead its groups")
+	return c
 }
 
 func (a *app) mayStopCommand() *cobra.Command {
@@ -114,7 +141,7 @@ func (a *app) memberChange(do, short string) *cobra.Command {
 			})
 		},
 	}
-	if do != manage.Undrain && do != manage.Remove {
+	if do != manage.Undrain && do != manage.UndrainLeaders && do != manage.Remove {
 		c.Flags().BoolVar(&shrink, "copies-may-shrink", false, "proceed even if fewer members remain than the configured number of copies")
 		c.Flags().DurationVar(&wait, "wait", 0, "how long to wait for other members to take over its replicas")
 	}

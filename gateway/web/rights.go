@@ -22,6 +22,7 @@ var routeRights = map[string]access.Right{
 
 	"PATCH /v1/scale": access.Operate, "DELETE /v1/members/{member}": access.Operate,
 	"POST /v1/members/{member}/drain": access.Operate, "POST /v1/members/{member}/undrain": access.Operate,
+	"POST /v1/members/{member}/drain-leaders": access.Operate, "POST /v1/members/{member}/undrain-leaders": access.Operate,
 	"POST /v1/members/{member}/leave": access.Operate, "POST /v1/members/{member}/lost": access.Operate,
 	"POST /v1/partitions/{partition}/move": access.Operate, "DELETE /v1/partitions/{partition}/move": access.Operate,
 

@@ -67,6 +67,8 @@ func routes() []route {
 		{"PATCH", "/v1/scale", "scale", (*Server).setScale, false},
 		{"POST", "/v1/members/{member}/drain", "scale", onMember(manage.Drain), false},
 		{"POST", "/v1/members/{member}/undrain", "scale", onMember(manage.Undrain), false},
+		{"POST", "/v1/members/{member}/drain-leaders", "scale", onMember(manage.DrainLeaders), false},
+		{"POST", "/v1/members/{member}/undrain-leaders", "scale", onMember(manage.UndrainLeaders), false},
 		{"POST", "/v1/members/{member}/leave", "scale", onMember(manage.Leave), false},
 		{"POST", "/v1/members/{member}/lost", "scale", onMember(manage.Lost), false},
 		{"DELETE", "/v1/members/{member}", "scale", onMember(manage.Remove), false},

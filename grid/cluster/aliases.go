@@ -30,6 +30,7 @@ type (
 	DismissMember  = control.DismissMember
 	SetScale       = control.SetScale
 	ScaleTo        = control.ScaleTo
+	DrainLeaders   = control.DrainLeaders
 	MovePartition  = control.MovePartition
 	CancelMove     = control.CancelMove
 	RaiseLevel     = control.RaiseLevel

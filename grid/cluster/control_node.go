@@ -124,7 +124,7 @@ func (n *localNode) Control(ctx context.Context, c Command) (Reply, error) {
 	case *RaiseLevel:
 		return newLevelUpgrader(&n.controlPlane).raiseLevel(ctx, c)
 	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged,
-		*control.ClaimHost, *control.ReleaseHost:
+		*control.ClaimHost, *control.ReleaseHost, *control.SetSlowDisk:
 		own = true
 	}
 	if own {

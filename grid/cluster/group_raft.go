@@ -100,7 +100,7 @@ func (h *raftGroup) transfer(ctx context.Context, to replica.ServerID) error {
 func (h *raftGroup) handOver(ctx context.Context) bool {
 	for hope := true; hope && h.term.Load() != 0; {
 		hope = false
-		for _, m := range h.group.Status().Members {
+		for _, m := range byFitness(h.control.State(), h.group) {
 			if !m.Voter || m.ID == h.self || !h.staying(MemberID(m.ID.Member)) {
 				continue
 			}

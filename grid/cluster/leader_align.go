@@ -50,7 +50,7 @@ func (lp *leaderLoop) align(ctx context.Context) error {
 	if done, err := lp.move(ctx, s, g); done || err != nil {
 		return err
 	}
-	return lp.prefer(ctx, g, members)
+	return lp.prefer(ctx, s, g)
 }
 
 // outlived returns a replica of the group for which a later incarnation is known. It must be removed
@@ -198,19 +198,46 @@ func (lp *leaderLoop) needed(s *State, step *Step) bool {
 }
 
 // prefer transfers leadership to the preferred replica, so that leaders are spread as placement
-// intends. It does nothing while replicas have diverged: operators repair them from the leader's
-// state, and another leader would serve different values.
-func (lp *leaderLoop) prefer(ctx context.Context, g *Group, members map[replica.ServerID]bool) error {
-	r, ok := g.Preferred()
-	to := serverID(g, r)
-	if !ok || to == lp.self || !members[to] || !lp.group.CaughtUp(to) || !lp.staying(r.Member) {
+// intends, or away from a member that should not lead. It does nothing while replicas have diverged: operators
+// repair them from the leader's state, and another leader would serve different values.
+func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error) {
+	successors := control.Successors(s, g, MemberID(lp.self.Member))
+	if len(successors) == 0 || time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
 		return nil
 	}
-	if time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
-		return nil
+	members := lp.members()
+	for _, r := range successors {
+		if to := serverID(g, r); members[to] && lp.group.CaughtUp(to) && lp.staying(r.Member) {
+			lp.offered = time.Now()
+			if err = lp.transfer(ctx, to); err == nil {
+				break
+			}
+		}
 	}
-	lp.offered = time.Now()
-	return lp.transfer(ctx, to)
+	return err
+}
+
+// stepDown transfers leadership away from a member that should not lead. Unlike align, it does not wait until the
+// group's replicas have settled.
+func (lp *leaderLoop) stepDown(ctx context.Context) error {
+	s := lp.control.State()
+	if g, ok := s.Group(lp.id); ok && !control.ShouldLead(s, MemberID(lp.self.Member)) {
+		return lp.prefer(ctx, s, g)
+	}
+	return nil
+}
+
+// byFitness returns the members of a raft group, with those that should not lead last.
+func byFitness(s *State, g *replica.Group) []replica.GroupMember {
+	var fit, unfit []replica.GroupMember
+	for _, m := range g.Status().Members {
+		if control.ShouldLead(s, MemberID(m.ID.Member)) {
+			fit = append(fit, m)
+		} else {
+			unfit = append(unfit, m)
+		}
+	}
+	return append(fit, unfit...)
 }
 
 // seemsAlive reports whether gossip has not declared a member dead.

@@ -85,6 +85,7 @@ func (lp *leaderLoop) round(ctx context.Context) {
 		what string
 		do   func(context.Context) error
 	}{
+		{"step down", lp.stepDown},
 		{"partitions", lp.regroup}, {"definitions", lp.define}, {"expiry", lp.expire}, {"time of day", lp.syncWallClock}, {"rights", lp.reviewWaiters},
 		{"waiters", lp.parkAbsent}, {"trim", lp.trimLogs}, {"memory", lp.evict}, {"members", lp.align}, {"refill", lp.refill},
 	} {

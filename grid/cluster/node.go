@@ -172,6 +172,8 @@ type localNode struct {
 	dispatch  memberDispatch
 	bus       *pubsub.Bus
 
+	diskProbes atomic.Int32 // of peers, in progress
+
 	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
 	clocks   partitionClocks
@@ -289,6 +291,9 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	n.wg.Go(n.followPeers)
+	if n.storage != nil {
+		n.wg.Go((&diskWatcher{n: n}).run)
+	}
 	if n.spill != nil {
 		n.wg.Go(n.spillLogs)
 	}

@@ -120,7 +120,7 @@ func (n *localNode) memberCall(ctx context.Context, kind uint8, body []byte) ([]
 		if n.cfg.Security != nil {
 			return nil, n.security.users.enforce(ctx, body)
 		}
-	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept:
+	case rpc.CallArrival, rpc.CallRoom, rpc.CallSurvey, rpc.CallReach, rpc.CallFarewell, rpc.CallKept, rpc.CallProbeDisk:
 		return scaleCalls{n}.answer(ctx, kind, body)
 	case rpc.CallCondition:
 		return json.Marshal(n.condition())

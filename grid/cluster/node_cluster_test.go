@@ -28,6 +28,8 @@ type rig struct {
 	disks  map[string]*vfs.MemFS
 	nodes  map[string]*localNode
 	stores map[string]*memoryStore // of members that have one
+	// wrapDisk, if set, wraps the file system of a member's logs.
+	wrapDisk func(name string, fs vfs.FS) vfs.FS
 }
 
 // defaultGroups, as NodeConfig.Groups of a rig, leaves the groups to the policy of a new grid.
@@ -83,6 +85,9 @@ func (g *rig) start(names ...string) {
 			}
 			cfg.Logs.FS, cfg.Snapshots.FS = g.disks[name], g.disks[name]
 			cfg.Logs.MemTableBytes = 1 << 20
+			if g.wrapDisk != nil {
+				cfg.Logs.FS = g.wrapDisk(name, cfg.Logs.FS)
+			}
 		}
 		if st := g.stores[name]; st != nil {
 			cfg.Store = st

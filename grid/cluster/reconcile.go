@@ -46,6 +46,8 @@ type controlReconciler struct {
 	begun map[[2]uint64]time.Time
 	// compared is when the members' control states were last compared.
 	compared time.Time
+	// offered is the last attempt to transfer the leadership because this member should not lead.
+	offered time.Time
 }
 
 type controlOf struct {
@@ -91,11 +93,30 @@ func (g *controlReconciler) forget() {
 
 // round runs each reconciliation step once. A failing step does not block the others.
 func (g *controlReconciler) round(ctx context.Context) error {
+	if g.stepDown(ctx) {
+		return errOpen
+	}
 	err := errors.Join(g.admit(ctx), g.begin(ctx), g.vote(ctx))
 	if err == nil {
 		g.compare(ctx) // last, because it waits for unreachable members
 	}
 	return err
+}
+
+// stepDown transfers the leadership if this member should not lead and another voter should, and reports whether it has.
+func (g *controlReconciler) stepDown(ctx context.Context) bool {
+	s, group := g.plane.control.State(), g.plane.cgroup
+	if control.ShouldLead(s, g.identity.name) || time.Since(g.offered) < preferAgain {
+		return false
+	}
+	for _, m := range group.Status().Members {
+		if id := MemberID(m.ID.Member); m.Voter && control.ShouldLead(s, id) && g.alive(id) && group.CaughtUp(m.ID) {
+			if g.offered = time.Now(); group.Transfer(ctx, m.ID) == nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // admit admits the peers that gossip has discovered, and updates the records of existing members.
@@ -249,7 +270,7 @@ func (g *controlReconciler) recordVoters(ctx context.Context, in map[replica.Ser
 // handOverControl transfers the control group's leadership to a caught-up voter, and reports
 // whether that succeeded. The new leader may not have taken over yet.
 func (cp *controlPlane) handOverControl(ctx context.Context) bool {
-	for _, m := range cp.cgroup.Status().Members {
+	for _, m := range byFitness(cp.control.State(), cp.cgroup) {
 		if m.Voter && m.ID != cp.identity.controlID && cp.cgroup.CaughtUp(m.ID) {
 			if err := cp.cgroup.Transfer(ctx, m.ID); err == nil {
 				return true

@@ -57,6 +57,12 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 		return answerWith(body, n.dismissal.handleNotice)
 	case rpc.CallKept:
 		return answerWith(body, c.kept)
+	case rpc.CallProbeDisk:
+		took, err := n.answerDiskProbe()
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(took)
 	}
 	q, err := decodeArrival(body)
 	if err != nil {

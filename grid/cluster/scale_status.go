@@ -119,7 +119,7 @@ func (r *scaleReport) group(g *Group, weights []control.Weight) {
 		r.troublef("no leader of group %d answers", g.ID)
 	case led.Waits != "":
 		r.troublef("group %d waits: %s", g.ID, led.Waits)
-	case len(led.Voters) != len(g.Replicas) || led.leader != g.Replicas[0].Member:
+	case len(led.Voters) != len(g.Replicas) || len(control.Successors(r.s, g, led.leader)) > 0:
 		r.Settled = false
 	}
 	for _, learner := range g.Replicas {
@@ -176,6 +176,14 @@ func (r *scaleReport) member(m *Member) {
 		}
 	case r.all[m.ID] == nil && m.State != Lost:
 		r.troublef("member %s does not answer", m.ID)
+	}
+	switch x := control.ExclusionOf(r.s, m.ID); {
+	case x.Drained:
+		v.AvoidsLeading = scale.LeadersDrained
+		r.notef("member %s avoids leading: its leaders are drained (spacegrid member undrain-leaders %[1]s)", m.ID)
+	case x.SlowDisk != 0:
+		v.AvoidsLeading = scale.SlowDisk
+		r.notef("member %s avoids leading: its disk is much slower than its peers'", m.ID)
 	}
 	if its := r.all[m.ID]; its != nil {
 		v.Received = its.Received

@@ -305,6 +305,10 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return decodeSetAccess(d)
 	case kindSetDiverged:
 		return &SetDiverged{Partition: readPartition(d), Diverged: d.Bool()}
+	case kindDrainLeaders:
+		return &DrainLeaders{Member: ReadMemberID(d), Drain: d.Bool()}
+	case kindSetSlowDisk:
+		return &SetSlowDisk{Member: ReadMemberID(d), Incarnation: readNumber(d), Slow: d.Bool()}
 	case kindScaleTo:
 		return &ScaleTo{Members: int(d.Int()), CopiesMayShrink: d.Bool()}
 	case kindSetKeyEvents:

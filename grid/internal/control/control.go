@@ -76,6 +76,7 @@ func (s *State) after(command Command) (*State, Reply) {
 		return nil, reply
 	}
 	d.tidyScale()
+	d.tidyExclusions()
 	d.Version++
 	if d.routed {
 		d.TableVersion = d.Version
@@ -115,7 +116,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command))
+	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command), s.allowsExclusion(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

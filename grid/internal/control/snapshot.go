@@ -117,7 +117,7 @@ func AtLevel(s *State, level space.Level) *State {
 	seen := *s
 	seen.Level = level
 	if level < space.LevelOnePhase {
-		seen.scale.preferOne = false
+		seen.scale.preferOne, seen.exclusions = false, nil
 	}
 	if level < space.LevelOrigins {
 		seen.hosting = hostTable{}
@@ -182,6 +182,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.scale.preferOne {
 		e.Field(fieldPreferOne, func(e *codec.Encoder) { e.Bool(true) })
 	}
+	if len(s.exclusions) > 0 {
+		e.Field(fieldExclusions, func(e *codec.Encoder) { codec.PutList(e, s.exclusions, putExclusion) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -197,6 +200,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldPreferOne:
 			s.scale.preferOne = value.Bool()
+			d.Err = value.Err
+		case fieldExclusions:
+			s.exclusions = codec.List(value, MaxMembers, readExclusion)
 			d.Err = value.Err
 		case fieldTarget:
 			s.target = readTarget(value)

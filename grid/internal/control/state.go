@@ -335,6 +335,8 @@ type State struct {
 	diverged []space.PartitionID // see Diverged
 	hosting  hostTable           // see Hosts
 
+	exclusions []Exclusion // see ExclusionOf
+
 	keyEvents string // see KeyEvents
 	backups   string // see Backups
 }

@@ -17,6 +17,9 @@ const (
 	CallReach    uint8 = 63 // whether the member can reach another member
 	CallFarewell uint8 = 64 // removal notice: the member was removed or declared lost
 	CallKept     uint8 = 65 // the position of a partition in the member's store
+
+	// CallProbeDisk asks how long a sync takes on the member's disk. From space.LevelOnePhase on.
+	CallProbeDisk uint8 = 66
 )
 
 // StateAfter returns a member's control state, or nil if its table is not newer than tableVersion.

@@ -47,6 +47,9 @@ const (
 	Leave   = "leave"
 	Lost    = "lost"
 	Remove  = "remove"
+
+	DrainLeaders   = "drain-leaders"
+	UndrainLeaders = "undrain-leaders"
 )
 
 // Member begins one of those, and returns when the cluster has agreed to.
@@ -58,6 +61,11 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 	switch {
 	case !ok:
 		return NoMember(name)
+	case do == DrainLeaders, do == UndrainLeaders:
+		if level := g.Router().State().Level; level < space.LevelOnePhase { // a member of an earlier release would call the command damaged
+			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("%s needs level %d, and the grid is at %d", do, space.LevelOnePhase, level)}
+		}
+		return order(ctx, g, &cluster.DrainLeaders{Member: m.ID, Drain: do == DrainLeaders})
 	case do == Undrain:
 		return order(ctx, g, &cluster.DrainMember{Member: m.ID})
 	case do == Remove && m.State == cluster.Active:

@@ -90,7 +90,15 @@ type Member struct {
 	// that there are none, and that every group has a leader.
 	NeededBy []int `json:"needed_by"`
 	MayStop  bool  `json:"may_stop"`
+	// AvoidsLeading is why it passes its leaderships on, if it does.
+	AvoidsLeading string `json:"avoids_leading,omitempty"`
 }
+
+// Values of Member.AvoidsLeading.
+const (
+	LeadersDrained = "drained"
+	SlowDisk       = "slow-disk"
+)
 
 // States of a Member.
 const (
@@ -169,4 +177,9 @@ func (s *Status) DoneWith(name string) bool {
 		}
 	}
 	return !slices.ContainsFunc(s.Groups, func(g Group) bool { return len(g.Voters) < min(s.WantedCopies, active) })
+}
+
+// LedByOthers reports whether every group has a leader other than the named member.
+func (s *Status) LedByOthers(name string) bool {
+	return !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" || g.Leader == name })
 }

@@ -42,12 +42,12 @@ var controlRights = map[string]access.Right{
 	"SetSink": access.Operate, "AddSink": access.Operate, "AlterSink": access.Operate, "RemoveSink": access.Operate,
 	"AddReader": access.Operate, "RemoveReader": access.Operate, // adding also takes Own on its spaces
 	"DismissMember": access.Operate, "SetScale": access.Operate, "MovePartition": access.Operate, "CancelMove": access.Operate,
-	"SetKeyEvents": access.Operate, "ScaleTo": access.Operate,
+	"SetKeyEvents": access.Operate, "ScaleTo": access.Operate, "DrainLeaders": access.Operate,
 
 	"Form": membersOnly, "AdmitMember": membersOnly, "SetVoters": membersOnly, "SetReplicas": membersOnly,
 	"MendReplica": membersOnly, "BeginBootstrap": membersOnly, "EndBootstrap": membersOnly, "SetAccess": membersOnly,
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
 	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
-	"SetBackups": membersOnly,
+	"SetBackups": membersOnly, "SetSlowDisk": membersOnly,
 }
