@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/datapump"
@@ -245,8 +246,13 @@ func encodeAccount(g *cluster.StoredGrid) ([]byte, error) {
 		Count: g.Count, Begun: g.Begun, LastSpace: g.LastSpace, Access: g.Access, Readers: g.Readers, Moment: g.Moment,
 		Settings: g.Settings,
 	}
+	// Each new space encodes all of them again, so they share a buffer.
+	bound.Spaces = slices.Grow(bound.Spaces, len(g.Spaces))
+	var encoded []byte
 	for i := range g.Spaces {
-		bound.Spaces = append(bound.Spaces, space.AppendDefinition(nil, &g.Spaces[i]))
+		start := len(encoded)
+		encoded = space.AppendDefinition(encoded, &g.Spaces[i])
+		bound.Spaces = append(bound.Spaces, encoded[start:])
 	}
 	for _, s := range g.Sinks {
 		bound.Sinks = append(bound.Sinks, boundSink{s.ID, s.Name, s.Required, s.Kind, s.Spaces, s.Config, s.Paused})
