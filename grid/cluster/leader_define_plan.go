@@ -25,7 +25,7 @@ func lacking(p *space.Partition, s *State) []space.Command {
 // to and dropped in between.
 func lackingAmong(p *space.Partition, s *State, changed []space.ID) (commands []space.Command, ok bool) {
 	drops := dropping(p, changed, s)
-	commands = append(raising(p, s), drops...)
+	commands = slices.Concat(raising(p, s), drops)
 	spaces := len(p.SpaceIDs()) - len(drops)
 	var c definitionComparer
 	for _, id := range changed {

@@ -8,20 +8,22 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// DefaultThresholdMicros and DefaultLen are the defaults of Redis.
+	// DefaultThresholdMicros is the time from which a command is slow by default, as in Redis.
 	DefaultThresholdMicros = 10_000
-	DefaultLen             = 128
+	// DefaultLen is how many entries a log keeps by default, as in Redis.
+	DefaultLen = 128
 	// MaxLen limits the entries of a log, and with that its memory to about 25 MiB.
 	MaxLen = 4096
-	// MaxArgs and MaxArgBytes limit what an entry keeps of a command, as in Redis. MaxArgBytes also limits the name of
-	// the client.
-	MaxArgs     = 32
+	// MaxArgs limits the arguments that an entry keeps, as in Redis.
+	MaxArgs = 32
+	// MaxArgBytes limits each of them, and the name of the client.
 	MaxArgBytes = 128
 )
 
@@ -108,7 +110,7 @@ func (l *Log) SetMaxLen(n int64) {
 // Add logs a command, and drops the oldest entry if the log is full. It does not keep args.
 func (l *Log) Add(call Call, args [][]byte) {
 	if len(call.Name) > MaxArgBytes {
-		call.Name = string([]byte(call.Name[:MaxArgBytes])) // a copy, which lets go of the rest
+		call.Name = strings.Clone(call.Name[:MaxArgBytes])
 	}
 	kept := args
 	if len(args) > MaxArgs {

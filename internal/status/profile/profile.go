@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	// DefaultSeconds and MaxSeconds are how long a sampled profile runs by default, and at most.
+	// DefaultSeconds is how long a sampled profile runs by default.
 	DefaultSeconds = 10
-	MaxSeconds     = 60
+	// MaxSeconds limits that time.
+	MaxSeconds = 60
 	// Topic is the first word of an Inspect request for a profile.
 	Topic = "profile"
 

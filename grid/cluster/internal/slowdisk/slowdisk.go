@@ -19,9 +19,9 @@ const (
 	// A sync is slow from slowFactor times the peers' on, and normal again below normalFactor times theirs or half of Floor.
 	slowFactor   = 5
 	normalFactor = 2
-	// SlowProbes in a row make a disk slow. It recovers after NormalProbes normal ones with no slow one between them.
-	SlowProbes   = 5
-	NormalProbes = 30
+	// slowProbes in a row make a disk slow. It recovers after normalProbes normal ones with no slow one between them.
+	slowProbes   = 5
+	normalProbes = 30
 )
 
 // Probe is the result of one sync on a member and on each of its peers.
@@ -68,10 +68,10 @@ func (d *Detector) Observe(slow bool, p Probe) bool {
 	switch {
 	case !slow && p.slow():
 		d.against++
-		return d.against >= SlowProbes
+		return d.against >= slowProbes
 	case slow && p.normal():
 		d.against++
-		return d.against < NormalProbes
+		return d.against < normalProbes
 	case !slow, p.slow():
 		d.against = 0
 	}
