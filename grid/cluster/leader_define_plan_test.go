@@ -86,6 +86,10 @@ func TestDefiningOnlyChangesMissesNothing(t *testing.T) {
 			}
 		case n == 4:
 			m.note(new(m.plan(m.partitions, &m.state)), false)
+		case n == 6: // a space comes and goes between two rounds
+			m.create()
+			m.apply(defining(m.partitions[step%3].Partition, &m.state, &m.state.Spaces[len(spaces)]))
+			m.state.Spaces = spaces
 		case n == 5:
 			m.batch()
 			for _, p := range m.partitions {
@@ -97,8 +101,7 @@ func TestDefiningOnlyChangesMissesNothing(t *testing.T) {
 	}
 }
 
-// An idle member allocates little more with many empty spaces than with one: nothing is done for each space in each
-// partition.
+// An idle member allocates little more with many empty spaces than with one.
 func TestIdleSpacesCostLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, spaces = 32, 256
@@ -110,6 +113,12 @@ func TestIdleSpacesCostLittle(t *testing.T) {
 			for range 10 {
 				time.Sleep(time.Second)
 				inspector{n}.Sample()
+				h := n.replicaOf(1)
+				_ = h.group.Inspect(t.Context(), func() { // as the sample of a member with a store does
+					for _, p := range h.fsm.all() {
+						p.archiveSeq()
+					}
+				})
 			}
 			runtime.ReadMemStats(&after)
 			return after.TotalAlloc - before.TotalAlloc
