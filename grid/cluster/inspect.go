@@ -7,12 +7,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/status/profile"
 )
 
 // inspectTime is the timeout of an Inspect request other than "verify".
@@ -65,6 +67,7 @@ type groupView struct {
 	// These fields are used for samples.
 	raft    replica.GroupStatus
 	content *overview.Content // nil if it is not known
+	used    map[space.ID]bool // the sampled spaces that have had entries
 }
 
 // voters returns the identities of the voting members.
@@ -119,6 +122,9 @@ type digestView struct {
 }
 
 func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
+	if strings.HasPrefix(what, profile.Topic+" ") {
+		return inspectProfile(ctx, what)
+	}
 	limit := inspectTime
 	if what == "verify" {
 		limit = verifyAllTime
@@ -229,6 +235,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		shown := &v.Groups[len(v.Groups)-1]
 		err := h.group.Inspect(ctx, func() {
 			shown.content = &overview.Content{Partitions: make(map[int]int64, shown.Partitions)}
+			shown.used = usedSpaces(h.fsm.all(), s)
 			for _, p := range sortedPartitions(h.fsm.all()) {
 				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)

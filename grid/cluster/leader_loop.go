@@ -24,7 +24,7 @@ type leaderLoop struct {
 
 	rounds   uint64 // rounds begun in this term
 	exchange replicaExchange
-	applied  appliedConfig
+	defined  defineProgress
 	reviewed rightsReview
 	trim     changelogTrimmer
 	offered  time.Time // the last attempt to transfer leadership to the preferred replica
@@ -85,6 +85,7 @@ func (lp *leaderLoop) round(ctx context.Context) {
 		what string
 		do   func(context.Context) error
 	}{
+		{"step down", lp.stepDown},
 		{"partitions", lp.regroup}, {"definitions", lp.define}, {"expiry", lp.expire}, {"time of day", lp.syncWallClock}, {"rights", lp.reviewWaiters},
 		{"waiters", lp.parkAbsent}, {"trim", lp.trimLogs}, {"memory", lp.evict}, {"members", lp.align}, {"refill", lp.refill},
 	} {
@@ -118,7 +119,7 @@ func (lp *leaderLoop) regroup(ctx context.Context) error {
 	before := lp.l.partitions
 	err := lp.replica.regroup(ctx, lp.l)
 	if lp.l.partitions != before {
-		lp.applied.known = false
+		lp.defined = defineProgress{}
 		clear(lp.archiver.stocked)
 	}
 	return err

@@ -26,7 +26,7 @@ func (p *Partition) Zero() int64 { return p.wall - int64(p.wallAt) }
 // From LevelOnePhase on, an eventual space always counts: its pending writes may have leases, and
 // their times must not lie before the start of the clock. Only the goroutine that applies may call it.
 func (p *Partition) Leased() bool {
-	for _, sp := range p.spaces.Load().all {
+	for _, sp := range p.active.expiring {
 		if _, _, ok := sp.leases.Min(); ok || sp.def.Mode == Eventual && p.Level() >= LevelOnePhase {
 			return true
 		}

@@ -47,6 +47,9 @@ const (
 	Leave   = "leave"
 	Lost    = "lost"
 	Remove  = "remove"
+
+	DrainLeaders   = "drain-leaders"
+	UndrainLeaders = "undrain-leaders"
 )
 
 // Member begins one of those, and returns when the cluster has agreed to.
@@ -57,7 +60,12 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 	m, ok := g.Router().State().Member(cluster.MemberID(name))
 	switch {
 	case !ok:
-		return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", name), Hint: "spacegrid member list shows those there are"}
+		return NoMember(name)
+	case do == DrainLeaders, do == UndrainLeaders:
+		if level := g.Router().State().Level; level < space.LevelOnePhase { // a member of an earlier release would call the command damaged
+			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("%s needs level %d, and the grid is at %d", do, space.LevelOnePhase, level)}
+		}
+		return order(ctx, g, &cluster.DrainLeaders{Member: m.ID, Drain: do == DrainLeaders})
 	case do == Undrain:
 		return order(ctx, g, &cluster.DrainMember{Member: m.ID})
 	case do == Remove && m.State == cluster.Active:
@@ -70,6 +78,11 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 	return order(ctx, g, &cluster.DismissMember{
 		Member: m.ID, Incarnation: m.Incarnation, Lost: do == Lost, Leave: do == Leave, CopiesMayShrink: copiesMayShrink,
 	})
+}
+
+// NoMember returns the error for a name that no member has.
+func NoMember(name string) error {
+	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no member %q", name), Hint: "spacegrid member list shows those there are"}
 }
 
 // Set changes the settings that are not empty.
