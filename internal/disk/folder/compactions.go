@@ -2,6 +2,7 @@ package folder
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -15,12 +16,16 @@ const grantEvery = 100 * time.Millisecond
 
 // compactions lets a Pebble compact as much at once as its options allow, but nothing
 // before it is open: pebble.Open waits for every compaction that begins meanwhile, some of
-// which take seconds.
+// which take seconds. It also starts none while the disk lacks room, since one that fills the
+// disk ends the folder.
 type compactions struct {
 	db    pebble.DBForCompaction
 	wake  chan struct{} // one slot
 	ended chan struct{}
 	loop  sync.WaitGroup
+
+	lacksRoom func() bool // asks the file system
+	paused    atomic.Bool // its latest answer
 
 	mu struct {
 		sync.Mutex
@@ -34,12 +39,13 @@ var (
 	_ pebble.CompactionGrantHandle = (*compactions)(nil)
 )
 
-func newCompactions() *compactions {
-	return &compactions{wake: make(chan struct{}, 1), ended: make(chan struct{})}
+func newCompactions(lacksRoom func() bool) *compactions {
+	return &compactions{wake: make(chan struct{}, 1), ended: make(chan struct{}), lacksRoom: lacksRoom}
 }
 
 // begin is called when the database is open.
 func (c *compactions) begin() {
+	c.paused.Store(c.lacksRoom())
 	c.mu.Lock()
 	c.mu.begun = true
 	c.mu.Unlock()
@@ -58,6 +64,7 @@ func (c *compactions) run() {
 		case <-c.ended:
 			return
 		}
+		c.paused.Store(c.lacksRoom())
 		for c.take() {
 			if wants, _ := c.db.GetWaitingCompaction(); !wants || !c.db.Schedule(c) {
 				c.giveBack()
@@ -71,7 +78,7 @@ func (c *compactions) run() {
 func (c *compactions) take() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.mu.begun || c.mu.running >= c.db.GetAllowedWithoutPermission() {
+	if !c.mu.begun || c.paused.Load() || c.mu.running >= c.db.GetAllowedWithoutPermission() {
 		return false
 	}
 	c.mu.running++

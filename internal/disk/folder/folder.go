@@ -29,6 +29,8 @@ type Config struct {
 	ReadOnly bool
 	// CacheBytes is the size of Pebble's block cache.
 	CacheBytes int64
+	// CompactionRoom is the free disk space, in bytes, below which no compaction starts. With 0 they always do.
+	CompactionRoom int64
 	// Logger gets what an operator should know.
 	Logger *slog.Logger
 	// OnFatal is called once, with a *FailedError, when a write, a sync or
@@ -47,6 +49,7 @@ type Folder struct {
 	ledger  *ledger // nil: opened for reading only
 	guard   *guardedFS
 	format  atomic.Pointer[Format] // with the version that the folder has
+	room    int64                  // Config.CompactionRoom
 	copying sync.Mutex             // one copy at a time
 
 	closing  sync.Once
@@ -68,7 +71,7 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Folder{lock: lock, cache: pebble.NewCache(cfg.CacheBytes), failure: newFailure(&cfg)}
+	f := &Folder{lock: lock, cache: pebble.NewCache(cfg.CacheBytes), failure: newFailure(&cfg), room: cfg.CompactionRoom}
 	cfg.Format.Version = max(cfg.Format.Version, was.version)
 	f.format.Store(&cfg.Format)
 	if !cfg.ReadOnly {
@@ -162,7 +165,7 @@ func (f *Folder) openPebble(dir string, options *pebble.Options) (*pebble.DB, er
 				f.failure.leave()
 			}
 		}()
-		compactions := newCompactions()
+		compactions := newCompactions(f.lacksRoom)
 		options.Experimental.CompactionScheduler = compactions
 		if db, err = pebble.Open(dir, options); err == nil {
 			compactions.begin()
