@@ -65,6 +65,9 @@ type GroupConfig struct {
 	// snapshot is larger, that is used instead. An in-memory log caps the amount at a quarter of
 	// its limit, regardless of the snapshot size. Default DefaultSnapshotLogBytes.
 	SnapshotLogBytes int64
+	// TrailingBytes limits the log that is kept after a snapshot, judging by the mean size of the entries since the
+	// snapshot before. With 0, only their number is limited.
+	TrailingBytes int64
 	// Observer is notified of leadership changes. It may be nil.
 	Observer Observer
 	// Opening returns the first commands of this replica's leadership in term. They are committed

@@ -39,11 +39,14 @@ type raftFSM struct {
 	snapshotEvery      atomic.Int64
 	minEvery, maxEvery int64
 	logBytes           atomic.Int64
-	deferred           deferredEntries
-	onStateLost        func(error)     // called when the state cannot be restored; not nil
-	onUnread           func(error)     // called for an entry written by a later release
-	spawn              func(func())    // starts a goroutine that the group waits for
-	stop               <-chan struct{} // closed when the group closes
+	// snapshotBytes is the size of the last snapshot. While the next is written to disk, unwritten is the log
+	// between the two, less what has been written.
+	snapshotBytes, unwritten atomic.Int64
+	deferred                 deferredEntries
+	onStateLost              func(error)     // called when the state cannot be restored; not nil
+	onUnread                 func(error)     // called for an entry written by a later release
+	spawn                    func(func())    // starts a goroutine that the group waits for
+	stop                     <-chan struct{} // closed when the group closes
 
 	// stateSem is a one-slot semaphore that grants access to the state. It is a channel rather than
 	// a mutex so that waiting for it can be canceled.
@@ -187,6 +190,7 @@ const snapshotDivisor = 2
 
 // noteSnapshotSize adjusts the snapshot interval to a snapshot's size.
 func (m *raftFSM) noteSnapshotSize(bytes int64) {
+	m.snapshotBytes.Store(bytes)
 	m.snapshotEvery.Store(min(max(m.minEvery, bytes/snapshotDivisor), m.maxEvery))
 }
 
@@ -380,6 +384,8 @@ func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 
 // write writes the snapshot and closes or cancels sink.
 func (c *fsmSnapshot) write(sink raft.SnapshotSink) error {
+	c.machine.unwritten.Store(c.bytes)
+	defer c.machine.unwritten.Store(0)
 	if err := c.Export(sink); err != nil {
 		c.machine.logBytes.Add(c.bytes)
 		return errors.Join(err, sink.Cancel())
@@ -463,6 +469,7 @@ func (e *exportWriter) Write(p []byte) (int, error) {
 	}
 	n, err := e.w.Write(p)
 	e.n += int64(n)
+	e.machine.unwritten.Add(-int64(n))
 	return n, err
 }
 

@@ -57,7 +57,7 @@ func (g *Group) run() {
 			g.restartRaft()
 			v.barrier = 0
 		case <-g.machine.snapshotDue:
-			g.snapshotSoon(in, g.cfg.trailing())
+			g.snapshotSoon(in, g.trailing())
 			continue
 		case <-trimmer.due:
 			if trimmer.shouldTrim(g.machine.covered.Load()) {
@@ -205,6 +205,9 @@ func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 		settings := in.raft.ReloadableConfig()
 		settings.TrailingLogs = trailing
 		err := in.raft.ReloadConfig(settings)
+		if err == nil {
+			err = g.cfg.Storage.checkRoom(g.machine.snapshotBytes.Load())
+		}
 		if err == nil {
 			err = g.snapshot(in.raft, g.machine.overdue)
 		}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -166,6 +167,15 @@ func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
 		BytesPerSync:                backgroundSyncs,
 		WALBytesPerSync:             backgroundSyncs,
 	}
+}
+
+// Reclaim gives the space of truncated entries back to the file system. It blocks until that is done or ctx ends.
+func (s *LogStorage) Reclaim(ctx context.Context) error {
+	if err := s.use(); err != nil {
+		return err
+	}
+	defer s.closeMu.RUnlock()
+	return s.folder.Reclaim(ctx)
 }
 
 // use read-locks closeMu and checks that the storage is usable. The caller must call

@@ -364,12 +364,12 @@ func (d *diskSnapshots) release(id string) error {
 	if !last {
 		return nil
 	}
-	return d.reap()
+	return d.reap(d.cfg.Keep)
 }
 
-// reap removes all but the newest Keep snapshots. Corrupt snapshots do not count, and are removed
+// reap removes all but the newest keep snapshots. Corrupt snapshots do not count, and are removed
 // once a newer valid one exists.
-func (d *diskSnapshots) reap() error {
+func (d *diskSnapshots) reap(keep int) error {
 	ids, err := d.ids()
 	if err != nil {
 		return err
@@ -379,7 +379,7 @@ func (d *diskSnapshots) reap() error {
 	kept := 0
 	for _, id := range ids {
 		_, damaged := d.mu.damaged[id]
-		if !damaged && kept < d.cfg.Keep {
+		if !damaged && kept < keep {
 			kept++
 			continue
 		}
@@ -467,7 +467,7 @@ func (s *diskSink) Close() error {
 	if err := s.store.cfg.published(s.meta.Index); err != nil {
 		return fmt.Errorf("replica: publish snapshot: %w", err)
 	}
-	if err := s.store.reap(); err != nil { // The snapshot is published anyway; the next one retries the cleanup.
+	if err := s.store.reap(s.store.cfg.Keep); err != nil { // The snapshot is published anyway; the next one retries the cleanup.
 		s.store.cfg.Logger.Warn("old snapshots remain", "error", err)
 	}
 	return nil
