@@ -22,6 +22,10 @@ type Config struct {
 	// InMemory acknowledges a write once a quorum has it in memory, without waiting for disks, even if
 	// Dir is set. It is implied if Dir is empty.
 	InMemory bool
+	// MaxMemory is the memory limit of the whole process in bytes, including the application's own heap; 0 is none.
+	// From 80% of it on, writes that add data fail with space.ErrFull and have no effect, while reads and deletes go
+	// on. The member's buffers are sized by it. Open does not configure the garbage collector: set GOMEMLIMIT to 90% of it.
+	MaxMemory int64
 	// Listen is the address (host:port) for other members and remote clients. If empty, the member
 	// does not listen and is the grid's only member.
 	Listen string

@@ -32,7 +32,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		Name: cluster.MemberID(c.Name), Listen: c.Listen, GossipAddr: c.Gossip, Seeds: c.Join,
 		ClusterName: c.Cluster, Zone: c.Zone, RESP: c.RESP, HTTP: c.HTTP, Version: c.Version, Expect: c.Expect,
 		Source: c.Source, Wall: c.Wall, Security: securityOf(&c),
-		Partitions: c.Partitions, Copies: c.Copies, Groups: c.Groups, Together: c.Together, AcceptLoss: c.AcceptLoss,
+		Partitions: c.Partitions, Copies: c.Copies, Groups: c.Groups, Together: c.Together, AcceptLoss: c.AcceptLoss, MaxMemory: c.MaxMemory,
 		Handlers: g.handlers, Logger: c.Logger, Logs: replica.LogStorageConfig{OnFatal: c.OnFatal},
 	}
 	if c.InMemory {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -16,7 +17,7 @@ import (
 //
 //   - one operation meets the lock of a transaction;
 //   - the command runs out of a budget, such as the bytes of its reply;
-//   - the leader refuses the command because one operation is invalid.
+//   - the leader refuses the command because one operation is invalid, or has no room.
 //
 // The command is then split and its parts are sent in order. Retrying it whole would not get past
 // a budget, and could starve: it needs all of its keys to be unlocked at the same moment.
@@ -48,6 +49,8 @@ func rejected(c *cluster.Call) bool {
 		return false
 	case c.Err == nil:
 		return c.Reply.Code == space.CodeAborted
+	case rpc.IsNoRoom(c.Err):
+		return slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code != space.OpWrite })
 	}
 	return !errors.Is(c.Err, ErrIndeterminate) && (errors.Is(c.Err, space.ErrInvalid) || errors.Is(c.Err, space.ErrTooLarge))
 }

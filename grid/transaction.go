@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
@@ -257,7 +258,7 @@ func isRetryable(err error) bool {
 // markRetryable wraps a commit error in a retryableError if it is caused by contention or is
 // transient.
 func (tx *Tx) markRetryable(err error) error {
-	if isContention(err) && (tx.port == nil || !outOfMemory(err)) { // a port's client is told, as for a plain write
+	if isContention(err) && !rpc.IsNoRoom(err) && (tx.port == nil || !outOfMemory(err)) { // a port's client is told, as for a plain write
 		return &retryableError{err}
 	}
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {

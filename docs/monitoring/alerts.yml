@@ -52,6 +52,13 @@ groups:
         annotations:
           summary: "Writes are rejected because a required sink is too far behind"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridWritesRefused
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="writes-refused"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes are rejected because a member is out of memory or disk space"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridNameUsedTwice
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="name-used-twice"}) == 1
         for: 1m
@@ -274,7 +281,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Less than a tenth of a member's disk is free"
+          summary: "A member's disk is filling up"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridDiskSlow
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="disk-slow"}) == 1

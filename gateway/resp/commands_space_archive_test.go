@@ -58,13 +58,14 @@ func TestTransactionsInAFullSpace(t *testing.T) {
 	t.Cleanup(func() { _ = g.Close() })
 	p := portOf(t, g)()
 	p.expect(fmt.Sprint("SPACE.CREATE db1 SHAPE any MEMORYLIMIT ", space.LeastMemoryLimit(4), ";SELECT 1"), `.*;\+OK`)
-	const fill = `EVAL "return redis.call('set', KEYS[1], string.rep('v', 200000), 'ex', 999)" 1 {a}`
+	const fill = `EVAL "return redis.call('set', KEYS[1], string.rep('v', 250000), 'ex', 999)" 1 {a}`
 	p.expect(fill+"1", `\+OK`) // an entry with a lease stays in memory
-	const oom = `-OOM .*store is behind[^;]*`
+	const oom = `-OOM space "db1" has used its memory limit up.*`
 	began := time.Now()
 	p.expect(fill+"2", oom)
 	p.expect("MULTI;SET b 1;SET {a}3 1;EXEC", `.*;`+oom)
-	p.expect(`EVAL "return redis.call('incr', 'b')" 0;`+fill+`4;EVAL "return redis.call('incr', 'b')" 0`, "1;"+oom+";2")
+	const elsewhere = `EVAL "redis.call('select', 0) return redis.call('incr', 'b')" 0`
+	p.expect(elsewhere+";"+fill+"4;"+elsewhere, "1;"+oom+";2")
 	if took := time.Since(began); took >= cluster.DefaultTimeout {
 		t.Errorf("they have been retried until their deadline, for %v", took)
 	}

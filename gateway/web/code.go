@@ -42,7 +42,7 @@ var (
 	codeCancelled     = Code{"E2012", "CANCELLED", http.StatusConflict, false, "The client ended the wait.", ""}
 	codeLocked        = Code{"E2013", "LOCKED", http.StatusLocked, true, "A transaction that is being decided holds the entry.", "Repeat it after a pause."}
 	codeTrimmed       = Code{"E2014", "TRIMMED", http.StatusConflict, true, "What happened since the read is not known any more.", "Run the transaction again."}
-	codeFull          = Code{"E2015", "FULL", http.StatusTooManyRequests, true, "A table of waiting commands, claims or transactions is full.", "Slow down: fewer may wait or hold claims at once."}
+	codeFull          = Code{"E2015", "FULL", http.StatusTooManyRequests, true, "There is no room: in memory, on disk, or in a table of waiting commands, claims or transactions.", "Slow down: fewer may wait or hold claims at once."}
 	codeUnprepared    = Code{"E2016", "UNPREPARED", http.StatusConflict, true, "Nothing is prepared for the transaction.", "Run the transaction again."}
 	codeArchived      = Code{"E2017", "ARCHIVED", http.StatusUnprocessableEntity, false, "Entries of a space with a memory limit cannot be handed out, changed or cleared by a filter.", "Name their keys, or lift the limit and try again once they are back in memory."}
 	codeCluster       = Code{"E2018", "CLUSTER_CONFLICT", http.StatusConflict, false, "The cluster does not make this change as things are.", "GET /v1/scale shows how it stands."}

@@ -18,15 +18,19 @@ var (
 	descCommits   = prometheus.NewDesc("spacegrid_commit_seconds", "Time from proposing a log entry to having applied it, on its leader.", nil, nil)
 	descSyncs     = prometheus.NewDesc("spacegrid_sync_seconds", "Time that writing to the log on disk and syncing it took.", nil, nil)
 
-	descGridAlarm   = prometheus.NewDesc("spacegrid_alarm", "1 while this member sees the alarm anywhere in the grid; spacegrid doctor says what to do.", []string{"name"}, nil)
-	descLevel       = prometheus.NewDesc("spacegrid_cluster_level", "Level that the members have agreed on.", nil, nil)
-	descTakers      = prometheus.NewDesc("spacegrid_waiting_commands", "Takes and claims that wait for an entry in the partitions that this member leads.", nil, nil)
-	descQueued      = prometheus.NewDesc("spacegrid_group_queue_commands", "Commands that wait to be proposed to a group.", []string{"group"}, nil)
-	descMemory      = prometheus.NewDesc("spacegrid_memory_live_bytes", "Memory that the last garbage collection has left.", nil, nil)
-	descMemoryLimit = prometheus.NewDesc("spacegrid_memory_limit_bytes", "Memory limit of the garbage collector, or else the memory of the machine.", nil, nil)
-	descDiskFree    = prometheus.NewDesc("spacegrid_disk_free_bytes", "Free space on the file system of the data directory.", nil, nil)
-	descDiskSize    = prometheus.NewDesc("spacegrid_disk_size_bytes", "Size of the file system of the data directory.", nil, nil)
-	descCopied      = prometheus.NewDesc("spacegrid_store_copied_time_seconds", "When this member's store was last copied, since 1970; 0 if never.", nil, nil)
+	descGridAlarm    = prometheus.NewDesc("spacegrid_alarm", "1 while this member sees the alarm anywhere in the grid; spacegrid doctor says what to do.", []string{"name"}, nil)
+	descLevel        = prometheus.NewDesc("spacegrid_cluster_level", "Level that the members have agreed on.", nil, nil)
+	descTakers       = prometheus.NewDesc("spacegrid_waiting_commands", "Takes and claims that wait for an entry in the partitions that this member leads.", nil, nil)
+	descQueued       = prometheus.NewDesc("spacegrid_group_queue_commands", "Commands that wait to be proposed to a group.", []string{"group"}, nil)
+	descMemory       = prometheus.NewDesc("spacegrid_memory_live_bytes", "Memory that the last garbage collection has left.", nil, nil)
+	descMemoryLimit  = prometheus.NewDesc("spacegrid_memory_limit_bytes", "Memory limit of the garbage collector, or else the memory of the machine.", nil, nil)
+	descMemoryMax    = prometheus.NewDesc("spacegrid_memory_max_bytes", "Memory limit of the process: --max-memory.", nil, nil)
+	descMemoryNeeded = prometheus.NewDesc("spacegrid_memory_needed_bytes", "Memory that counts against the limit of the process.", nil, nil)
+	descDiskReserve  = prometheus.NewDesc("spacegrid_disk_reserve_bytes", "Free space below which writes that add data are refused.", nil, nil)
+	descRefused      = prometheus.NewDesc("spacegrid_writes_refused_total", "Commands that this member has refused because some member lacks memory or disk space.", nil, nil)
+	descDiskFree     = prometheus.NewDesc("spacegrid_disk_free_bytes", "Free space on the file system of the data directory.", nil, nil)
+	descDiskSize     = prometheus.NewDesc("spacegrid_disk_size_bytes", "Size of the file system of the data directory.", nil, nil)
+	descCopied       = prometheus.NewDesc("spacegrid_store_copied_time_seconds", "When this member's store was last copied, since 1970; 0 if never.", nil, nil)
 )
 
 // collectRequests publishes the requests counted by Observe and by the member's other ports. s may
@@ -71,6 +75,7 @@ func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*promet
 	defer cancel()
 	if s, err := m.Sample(ctx); err == nil {
 		collectSample(s, gauge)
+		out <- prometheus.MustNewConstMetric(descRefused, prometheus.CounterValue, float64(s.Limits.Refused))
 		collectReaders(s.Readers, out)
 		collectOperations(s, out)
 	}
@@ -100,12 +105,17 @@ func collectSample(s *overview.Sample, gauge func(*prometheus.Desc, float64, ...
 	if limit := s.Process.Memory.Limit; limit > 0 {
 		gauge(descMemoryLimit, float64(limit))
 	}
+	if s.Limits.MaxMemory > 0 {
+		gauge(descMemoryMax, float64(s.Limits.MaxMemory))
+		gauge(descMemoryNeeded, float64(s.Limits.NeededMemory))
+	}
 	if s.Disk == nil {
 		return
 	}
 	gauge(descCopied, float64(max(0, s.Disk.Copied.Unix())))
 	if s.Disk.Total > 0 {
 		gauge(descDiskFree, float64(s.Disk.Free))
+		gauge(descDiskReserve, float64(s.Limits.DiskReserve))
 		gauge(descDiskSize, float64(s.Disk.Total))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -53,7 +54,8 @@ type archiver struct {
 	name     MemberID // of this member
 	hasStore bool     // this member has a store
 	recency  accessTracker
-	misses   missLoader // loads from the databases of readers instead
+	misses   missLoader                                // loads from the databases of readers instead
+	crowded  atomic.Pointer[map[space.ID]crowdedSpace] // immutable; replaced by each round of evict
 
 	// The remaining fields belong to the leader's goroutine and last for one term; see beginTerm.
 	clockHands map[clockHand]uint64 // where the next eviction scan starts
@@ -68,6 +70,8 @@ type storeClient interface {
 	report(g GroupID) []space.Watermark
 	call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
 	seemsAlive(m MemberID) bool
+	shortOfMemory() bool
+	useOf(id space.ID, limit int64) spaceUse
 }
 
 // beginTerm resets the leader's state when this replica takes over.

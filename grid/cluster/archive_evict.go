@@ -2,19 +2,15 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"hash/maphash"
-	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
-	// Thresholds in percent of a space's memory share in one partition. Eviction starts at
+	// Thresholds in percent of a space's memory limit, and of a partition's equal share of it. Eviction starts at
 	// archiveFrom and continues down to archiveTo. The margin above archiveFrom absorbs the writes of
 	// one leader round and entries that the stores do not have yet. Writes wait from archiveHold on,
 	// which leaves room below the limit for those in flight.
@@ -42,24 +38,60 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 	}
 	s := a.control.State()
 	var commands []systemCommand
+	crowded := map[space.ID]crowdedSpace{}
 	for i := range s.Spaces {
 		def := &s.Spaces[i]
 		if def.MemoryLimit == 0 {
 			continue
 		}
-		share := def.Share(len(s.Table))
-		for id, p := range a.fsm.all() {
-			if p.Resident(def.ID) < share*archiveFrom/100 {
+		share, use := def.Share(len(s.Table)), a.member.useOf(def.ID, def.MemoryLimit)
+		if use.uneven || use.above(archiveFrom) {
+			pinned, err := a.pinned(ctx, def.ID)
+			if err != nil {
+				return err
+			}
+			if crowded[def.ID] = (crowdedSpace{pinned: pinned}); pinned {
 				continue
 			}
-			c, err := a.victims(ctx, p, def.ID, p.Resident(def.ID)-share*archiveTo/100)
+		}
+		for id, p := range a.fsm.all() {
+			excess := use.excessOf(p.Resident(def.ID), share)
+			if excess == 0 {
+				continue
+			}
+			c, err := a.victims(ctx, p, def.ID, excess)
 			if err != nil {
 				return err
 			}
 			commands = append(commands, systemCommand{id, c})
 		}
 	}
+	a.crowded.Store(&crowded)
 	return a.proposeSystem(ctx, l, commands)
+}
+
+// excessOf returns the bytes to evict from a partition. Each keeps to its share. If some cannot, and the space as a
+// whole is above archiveFrom, all give up the same fraction.
+func (u spaceUse) excessOf(resident, share int64) (bytes int64) {
+	if resident >= share*archiveFrom/100 {
+		bytes = resident - share*archiveTo/100
+	}
+	if u.above(archiveFrom) {
+		kept := float64(u.limit*archiveTo/100) / float64(u.resident)
+		bytes = max(bytes, int64(float64(resident)*(1-kept)))
+	}
+	return bytes
+}
+
+// pinned reports whether no entry of a space in this group can be evicted, however long a write waits.
+func (a *archiver) pinned(ctx context.Context, id space.ID) (bool, error) {
+	pinned := true
+	for _, p := range a.fsm.all() {
+		if err := a.group.Inspect(ctx, func() { pinned = p.Pinned(id, archiveLook) }); err != nil || !pinned {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 func (a *archiver) victims(ctx context.Context, p *hostedPartition, id space.ID, bytes int64) (space.Command, error) {
@@ -70,40 +102,6 @@ func (a *archiver) victims(ctx context.Context, p *hostedPartition, id space.ID,
 		orders, a.clockHands[at] = p.Victims(nil, id, a.clockHands[at], bytes, archiveLook, spare)
 	})
 	return space.ArchiveCommand(id, orders), err
-}
-
-// awaitMemory blocks until the spaces that a command adds to are below archiveHold. It fails with
-// space.CodeFull at until, or when ctx ends.
-func (a *archiver) awaitMemory(ctx context.Context, p *hostedPartition, c *space.Command, until time.Time) error {
-	if demandOf(c) != demandsRoom {
-		return nil
-	}
-	partitions := len(a.control.State().Table)
-	for i := range c.Ops {
-		id := c.Ops[i].Space
-		limit := p.MemoryLimit(id)
-		if limit == 0 || i > 0 && id == c.Ops[i-1].Space {
-			continue
-		}
-		for p.Resident(id) > limit/int64(partitions)*archiveHold/100 {
-			if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
-				return a.noMemory(id)
-			}
-		}
-	}
-	return nil
-}
-
-// noMemory returns the error for a write to a space that is at its memory limit.
-func (a *archiver) noMemory(id space.ID) error {
-	name := fmt.Sprint(id)
-	if def, ok := a.control.State().SpaceByID(id); ok {
-		name = strconv.Quote(def.Name)
-	}
-	return &space.Error{
-		Code: space.CodeFull, Detail: fmt.Sprintf("space %s has used its memory limit up, and its entries cannot go to the archive", name),
-		Hint: "those with a lease never do: raise or lift the limit; if they have none, a member's store is behind: see spacegrid pump status",
-	}
 }
 
 // accessTracker records which entries of spaces with a memory limit were used recently. It is a

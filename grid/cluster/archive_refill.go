@@ -44,7 +44,7 @@ func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) erro
 		}
 		for i := range s.Spaces {
 			id := s.Spaces[i].ID
-			for hasRoom(p.Partition, id, len(s.Table)) && a.refills[clockHand{p.ID(), id}].rest <= round {
+			for a.hasRoom(p.Partition, id, len(s.Table)) && a.refills[clockHand{p.ID(), id}].rest <= round {
 				if time.Since(begun) > refillTime {
 					return nil
 				}
@@ -59,9 +59,12 @@ func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) erro
 }
 
 // hasRoom reports whether a space has archived entries and memory to load them into.
-func hasRoom(p *space.Partition, id space.ID, partitions int) bool {
+func (a *archiver) hasRoom(p *space.Partition, id space.ID, partitions int) bool {
+	if p.ArchivedCount(id) == 0 || a.member.shortOfMemory() {
+		return false
+	}
 	limit := p.MemoryLimit(id)
-	return p.ArchivedCount(id) > 0 && (limit == 0 || p.Resident(id) < limit/int64(partitions)*refillTo/100)
+	return limit == 0 || p.Resident(id) < limit/int64(partitions)*refillTo/100 && !a.member.useOf(id, limit).above(refillTo)
 }
 
 // refillSome advances a scan by one page.

@@ -97,12 +97,12 @@ func (d *directAccess) enter(g GroupID) bool {
 	if !writes && !h.singleVoter() {
 		return false
 	}
-	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && h.backpressure.Load() == nil && h.group.EnterLogging(d.ctx)
+	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && !h.restrictsWrites() && h.group.EnterLogging(d.ctx)
 	writes = writes || d.logs
 	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
 	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
-	if moves || h.serving() != l || writes && (h.backpressure.Load() != nil || h.hotKeys.Urgent()) {
+	if moves || h.serving() != l || writes && (h.restrictsWrites() || h.hotKeys.Urgent()) {
 		if writes {
 			h.group.Leave()
 		}
@@ -110,6 +110,11 @@ func (d *directAccess) enter(g GroupID) bool {
 	}
 	d.held, d.solo, d.writes, d.alone, d.since, d.left = h, solo, writes, writes, time.Since(solo.started), directTurn
 	return true
+}
+
+// restrictsWrites reports whether writes must pass admit, because it may hold them back or refuse them.
+func (h *groupReplica) restrictsWrites() bool {
+	return h.backpressure.Load() != nil || h.n.pressures.active()
 }
 
 // singleVoter reports whether the control state gives the group exactly one replica.

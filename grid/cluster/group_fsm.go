@@ -42,6 +42,8 @@ type groupFSM struct {
 	// spill is called with a partition's changelog while it is read from a snapshot, because it may
 	// not fit in memory.
 	spill func(*space.Changelog)
+	// lacksMemoryFor reports whether the member has no room for so many bytes more. It may be nil.
+	lacksMemoryFor func(bytes int64) bool
 	// store resolves the store references of a snapshot. It is nil if the member has no store.
 	store storeRefReader
 	// loading is set while the partitions of the latest snapshot are being read from the store.
@@ -275,6 +277,13 @@ func (i *fsmSnapshot) Close() { i.images, i.moves = nil, nil }
 func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
 	var moves fsmMoves
 	defer func() { moves.copy.Load().close() }()
+	if h.dropForRestore() {
+		defer func() {
+			if err != nil { // there is no state to continue from
+				h.haltFor(fmt.Errorf("cluster: restore group %d: %w (start the member again)", h.group, err))
+			}
+		}()
+	}
 	m, places, err := h.readImage(r, &moves)
 	if err != nil {
 		return nil, err
@@ -293,6 +302,17 @@ func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
 	}
 	h.moves.replace(&moves)
 	return h.fill(m, places), nil
+}
+
+// dropForRestore lets go of the partitions if they do not fit into memory beside those of a snapshot, and reports
+// whether it did. Until the snapshot is read, the replica then serves nothing, like a new one.
+func (h *groupFSM) dropForRestore() bool {
+	if len(h.all()) == 0 || h.lacksMemoryFor == nil || !h.lacksMemoryFor(h.bytes()) {
+		return false
+	}
+	h.partitions.Store(&map[space.PartitionID]*hostedPartition{})
+	h.restored()
+	return true
 }
 
 // fill returns a function that loads the referenced partitions from the store and installs them

@@ -77,7 +77,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	h.mover.h, h.mover.wake, h.fsm.moves.changed = h, make(chan struct{}, 1), h.regrouped
 	n.copyThrottle.snapshots[id].begin(0)
 	n.copyThrottle.begun[id].Store(false)
-	h.fsm.end = n.failStop
+	h.fsm.end, h.fsm.lacksMemoryFor = n.failStop, n.lacksMemoryFor
 	if n.cfg.Store != nil {
 		h.fsm.store = ownStore{h}
 	}
@@ -86,6 +86,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		h.cancel()
 		return nil, err
 	}
+	between, trailing := n.logSizes(h.durableLog)
 	h.group, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
 		StateMachine: h.fsm, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
@@ -97,7 +98,8 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		OnUnread:         h.fsm.halt,
 		OnTail:           h.tail,
 		OnTailLost:       n.failStop,
-		SnapshotLogBytes: n.cfg.SnapshotLogBytes,
+		SnapshotLogBytes: between,
+		TrailingBytes:    trailing,
 	})
 	if err != nil {
 		h.cancel()

@@ -355,11 +355,16 @@ type haltState struct {
 }
 
 func (h *haltState) halt(err error) {
-	if h.err != nil {
-		return
-	}
 	if !errors.Is(err, ErrTooNew) {
 		err = fmt.Errorf("%w: %w", ErrTooNew, err)
+	}
+	h.haltFor(err)
+}
+
+// haltFor is halt for any reason.
+func (h *haltState) haltFor(err error) {
+	if h.err != nil {
+		return
 	}
 	h.err = err
 	h.halted.Store(true)

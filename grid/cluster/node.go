@@ -21,6 +21,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -90,6 +91,14 @@ type NodeConfig struct {
 	// AcceptLoss lets a cold start proceed without the stores of unreachable members, losing any
 	// data that only they held. Partitions that no store has start empty.
 	AcceptLoss bool
+
+	// MaxMemory is the memory limit of the whole process, in bytes; 0 is none. Near it, writes that add data to this
+	// member's partitions are refused. It also lowers the defaults of RetentionBytes, BacklogBytes and the buffers of
+	// Logs, as a small disk does.
+	MaxMemory int64
+	// NeededMemory returns the bytes that count against MaxMemory, for simulations. It must not block. The default
+	// measures the process.
+	NeededMemory func() int64
 
 	// Retention is how long changes stay in the changelog, and RetentionBytes limits their size on
 	// this member. Changes that a required sink has not committed are kept regardless. Zero means
@@ -188,7 +197,8 @@ type localNode struct {
 	holding chan struct{}
 	hashing sync.Mutex // limits the member to computing one digest at a time, across all groups
 
-	monitor *overview.Monitor
+	monitor   *overview.Monitor
+	pressures pressureTable
 	// storedAtStart caches the description of the store for the reads during a cold start.
 	storedAtStart atomic.Pointer[StoredGrid]
 
@@ -219,8 +229,11 @@ func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 	}
 	n.cfg.Retention = cmp.Or(n.cfg.Retention, DefaultRetention)
 	n.cfg.VerifyEvery = cmp.Or(n.cfg.VerifyEvery, DefaultVerifyEvery)
-	n.cfg.RetentionBytes = cmp.Or(n.cfg.RetentionBytes, DefaultRetentionBytes)
+	n.applySizes()
 	n.monitor = newMonitor(n)
+	if cfg.MaxMemory > 0 {
+		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
+	}
 	if n.cfg.Logs.OnSync == nil {
 		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
 	}
@@ -279,6 +292,7 @@ func (n *localNode) open(ctx context.Context) error {
 	}
 	n.loadZeros()
 	n.connectors.start(n)
+	n.startPressureMonitor()
 	n.serve()
 	n.wg.Go(newBootstrapper(&n.controlPlane).run)
 	n.wg.Go((&replicaReconciler{n: n}).run)

@@ -130,6 +130,8 @@ func (n *localNode) memberCall(ctx context.Context, kind uint8, body []byte) ([]
 		return n.connectors.answer(ctx, body)
 	case rpc.CallRelay:
 		return n.bus.AnswerMember(ctx, body)
+	case rpc.CallPressure:
+		return n.answerPressure(body)
 	case rpc.CallClocks:
 		return n.answerClocks(), nil
 	case rpc.CallLevel:

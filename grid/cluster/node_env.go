@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // nodeEnv is what all parts of a Node share: the configuration, the logger and the member's
@@ -13,6 +14,7 @@ import (
 // opens. It is read-only afterwards.
 type nodeEnv struct {
 	cfg      NodeConfig
+	sizes    budget.Sizes
 	log      *slog.Logger
 	ctx      context.Context // canceled by Close
 	shutdown func() error    // closes the member and waits for its goroutines

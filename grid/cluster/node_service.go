@@ -155,13 +155,21 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
 	}
 	p := h.fsm.partition(sub.Partition)
-	switch {
-	case p == nil:
+	if p == nil {
 		return &NotLeaderError{Group: h.id}
-	case len(c.Parts) > 0:
-		return h.admitOnePhase(ctx, l, sub, c, until)
 	}
-	return h.admitOps(ctx, l, p, c, len(sub.Command), until)
+	err := h.checkPressure(sub.Partition, c)
+	switch {
+	case err != nil:
+	case len(c.Parts) > 0:
+		err = h.admitOnePhase(ctx, l, sub, c, until)
+	default:
+		err = h.admitOps(ctx, l, p, c, len(sub.Command), until)
+	}
+	if err != nil {
+		return err
+	}
+	return h.archiver.awaitMemory(ctx, sub.Partition, c, until)
 }
 
 // admitOps is the part of admit that concerns one partition. size is the command's, in bytes.
@@ -193,13 +201,7 @@ func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPar
 			return err
 		}
 	}
-	if err := admitSourced(h.n.control.State(), p, c); err != nil {
-		return err
-	}
-	if p.Archives() {
-		return h.archiver.awaitMemory(ctx, p, c, until)
-	}
-	return nil
+	return admitSourced(h.n.control.State(), p, c)
 }
 
 // checkModes applies the rules of replicated and eventual spaces. Call it after ensureAllDefined: a member has no

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -19,7 +19,7 @@ const (
 	// DefaultHoldBackWait is the default for NodeConfig.HoldBackWait: how long a command waits for
 	// capacity under backpressure.
 	DefaultHoldBackWait = 2 * time.Second
-	// Commands that finish work (take, acknowledge, release) may exceed the limit by
+	// Commands that add no data (take, trim, renew, acknowledge, release) may exceed the limit by
 	// 1/backpressureReserve of it.
 	backpressureReserve = 4
 	// A warning is logged at nearlyHeld eighths of the limit. Below that, spilling to disk absorbs
@@ -41,36 +41,6 @@ type backpressureState struct {
 	near   bool // the backlog is close to the limit
 }
 
-// changelogDemand classifies a command by the changelog capacity that it needs.
-type changelogDemand uint8
-
-const (
-	demandsNothing changelogDemand = iota // it reads, or resolves work that is in progress
-	demandsReserve                        // it removes entries, or ends claims on them
-	demandsRoom                           // it adds bytes
-)
-
-func demandOf(c *space.Command) changelogDemand {
-	d := demandsNothing
-	for i := range c.Ops {
-		switch c.Ops[i].Code {
-		case space.OpWrite, space.OpChange, space.OpChangeMatch, space.OpRenew, space.OpMerge, space.OpPutRow:
-			return demandsRoom
-		case space.OpStructure:
-			if value := c.Ops[i].Value; structure.Consumes(value) {
-				d = demandsReserve
-			} else if !structure.IsRead(value) {
-				return demandsRoom
-			}
-		case space.OpCheck, space.OpCheckMatch, space.OpCheckValue, space.OpRead, space.OpReadMatch, space.OpRespond,
-			space.OpCancel, space.OpDecide, space.OpFinish, space.OpPrepare, space.OpStep:
-		default:
-			d = demandsReserve
-		}
-	}
-	return d
-}
-
 // refuses returns a *HeldBackError if a command cannot be accepted now. backlog is the estimated
 // size of all changelogs on the member.
 func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backlog int64) error {
@@ -81,7 +51,7 @@ func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backl
 	if !full {
 		return nil
 	}
-	if d := demandOf(c); d == demandsRoom || d == demandsReserve && backlog >= b.limit+b.limit/backpressureReserve {
+	if class := growth.Of(c.Ops); class == growth.Adds || class == growth.Removes && backlog >= b.limit+b.limit/backpressureReserve {
 		return &HeldBackError{Partition: p, Sinks: sinks}
 	}
 	return nil

@@ -28,7 +28,7 @@ func (n *localNode) Views() *view.Set { return n.views }
 func newMemberViews(n *localNode) *view.Set {
 	cfg := view.Config{
 		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.name),
-		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.log,
+		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.log, NoRoom: n.eventualRefusal,
 	}
 	if n.cfg.Dir != "" {
 		cfg.Dir = recordfile.Dir{FS: n.cfg.Logs.FS, Path: filepath.Join(n.cfg.Dir, pendingDir)}
@@ -209,6 +209,9 @@ func (h *groupReplica) admitMerge(ctx context.Context, l *leadership, def *space
 		if err := h.ensureDefined(ctx, l, p, id); err != nil {
 			return err
 		}
+	}
+	if err := h.checkMergePressure(); err != nil {
+		return err
 	}
 	return h.awaitCapacity(ctx, x.Partition, &x.Command, size, time.Time{})
 }

@@ -281,6 +281,22 @@ func (p *Partition) Victims(dst []uint64, id ID, from uint64, bytes int64, look 
 	return dst, 0
 }
 
+// Pinned reports whether a space has no entry that could ever be archived as it is: each is a structure, is claimed or
+// has a lease. It looks at most at look entries, and is false if that does not tell. Only the goroutine that applies
+// may call it.
+func (p *Partition) Pinned(id ID, look int) bool {
+	sp := p.space(id)
+	if sp == nil || sp.leases.Len() == sp.table.Len() {
+		return true
+	}
+	for r := range sp.table.Ascend(0) {
+		if look--; look < 0 || !isHidden(r) && !kindOf(r).IsStructure() && Time(r.Deadline()) == Never {
+			return false
+		}
+	}
+	return true
+}
+
 // ArchiveCommand returns the command that archives the entries of a space with these
 // order numbers, ascending and at most MaxOps, as far as they may go.
 func ArchiveCommand(id ID, orders []uint64) Command {

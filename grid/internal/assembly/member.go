@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // Folders of a member inside of its data directory.
@@ -55,6 +56,12 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 				return nil, fmt.Errorf("data directory: %w", err)
 			}
 		}
+		_, total := folder.Room(disk.FS, c.Dir)
+		sizes := budget.SizesFor(node.MaxMemory, int64(total))
+		disk.MemTableBytes, disk.CacheBytes = uint64(sizes.StoreMemTable), sizes.StoreCache
+		disk.ReserveBytes, disk.CompactionRoom = sizes.StoreReserve, sizes.Reserve/2
+		ballast := folder.Ballast{FS: disk.FS, Dir: c.Dir, Bytes: sizes.Ballast}
+		releaseBallast(ballast, c.Logger)
 		if m.record, err = openRecord(disk, c.AcceptLoss, c.Alarms); err != nil {
 			return nil, fmt.Errorf("store: %w", err)
 		}
@@ -63,6 +70,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 				return nil, errors.Join(err, m.record.close())
 			}
 		}
+		m.record.ballast, m.record.reserve = ballast, sizes.Reserve
 		node.Store, m.record.restore.fill = m.record, c.Backups.Restore
 	}
 	m.sinks = newSinks(&c, m.record)

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/reader"
@@ -32,6 +33,8 @@ type record struct {
 	reader  *reader.Reader
 	node    atomic.Pointer[cluster.Node] // nil until the member is open
 	restore storeRestore
+	ballast folder.Ballast
+	reserve int64 // the free space that writes leave on the disk
 }
 
 var (
@@ -136,7 +139,7 @@ func (r *record) checkRoom() error {
 	if _, err := r.store.Meta(store.MetaCluster); !errors.Is(err, store.ErrNoMeta) {
 		return err
 	}
-	return r.store.Room()
+	return r.store.RoomFor(store.DefaultReserveBytes)
 }
 
 // rebuilt notes, once it is so, that the store holds all that the member's partitions
@@ -389,11 +392,6 @@ func (r *record) Detach(p space.PartitionID) { r.pump.Remove(p) }
 // Forget removes a partition that is not attached, and returns when that is durable.
 func (r *record) Forget(p space.PartitionID) error {
 	return r.store.Update(func(tx *store.Tx) error { return tx.Drop(p) })
-}
-
-// Room fails if the disk cannot take so many bytes more. One that does not tell is taken to.
-func (r *record) Room(bytes int64) error {
-	return r.store.RoomFor(bytes)
 }
 
 // Notify implements cluster.Store.

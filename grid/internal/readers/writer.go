@@ -339,7 +339,7 @@ func (w *writer) send(ctx context.Context, calls []*cluster.Call) error {
 			case err == nil:
 			case errors.Is(err, space.ErrConflict):
 				return fmt.Errorf("the position in partition %d has changed: another member has taken over, or the partition was restored", c.Partition)
-			case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, cluster.ErrHeldBack), errors.Is(err, space.ErrLocked):
+			case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, cluster.ErrHeldBack), errors.Is(err, space.ErrLocked), errors.Is(err, space.ErrFull):
 				*c = cluster.Call{Partition: c.Partition, Ops: c.Ops}
 				again, reason = append(again, c), err
 			default:

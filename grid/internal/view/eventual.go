@@ -136,11 +136,15 @@ func (e *eventual) write(op *space.Op, expected []byte) (space.Result, error) {
 		return space.Result{}, err
 	}
 	m := u.Merge(&v.def, seen, p.now(elapsed))
-	switch {
+	switch grows := m.Exists && (seen == nil || len(m.Entry.Value) > len(seen.Value)); {
 	case m.Code != space.OK:
 		return space.Result{Code: m.Code}, nil
-	case full && m.Exists && (seen == nil || len(m.Entry.Value) > len(seen.Value)):
+	case grows && full:
 		return space.Result{}, v.errFull()
+	case grows && v.set.cfg.NoRoom != nil:
+		if err := v.set.cfg.NoRoom(); err != nil {
+			return space.Result{}, err
+		}
 	}
 	w := &pending.Write{Origin: e.origin, Partition: id, Key: bytes.Clone(op.Key)}
 	room := make([]byte, 0, updateBytes(&u))

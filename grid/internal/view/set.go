@@ -30,7 +30,10 @@ type Config struct {
 	// Unavailable is wrapped by errors after which a retry may succeed, and Closed is the error of a
 	// view that was closed.
 	Unavailable, Closed error
-	Logger              *slog.Logger // nil discards
+	// NoRoom returns the error for a write that would grow an eventual space, or nil if the members have room for
+	// it. It must not block, and may be nil.
+	NoRoom func() error
+	Logger *slog.Logger // nil discards
 }
 
 // Set is the views of one process. It starts no goroutine in a client until a view is opened.

@@ -60,7 +60,7 @@ func (c *Config) openFolder(spans *spans) (*folder.Folder, error) {
 	options.Experimental.SpanPolicyFunc = spans.end
 	f, err := folder.Open(folder.Config{
 		Name: "store", Dir: c.Dir, Format: format, FS: c.FS, ReadOnly: c.ReadOnly,
-		CacheBytes: c.CacheBytes, Logger: c.Logger, OnFatal: c.OnFatal,
+		CacheBytes: c.CacheBytes, CompactionRoom: c.CompactionRoom, Logger: c.Logger, OnFatal: c.OnFatal,
 	}, options)
 	switch {
 	case errors.Is(err, folder.ErrDamaged):

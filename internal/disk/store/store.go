@@ -71,6 +71,8 @@ type Config struct {
 	// ReserveBytes of disk stay free; default DefaultReserveBytes, negative
 	// reserves nothing.
 	ReserveBytes int64
+	// CompactionRoom is the free disk space below which no compaction starts; with 0 they always do.
+	CompactionRoom int64
 }
 
 func (c Config) withDefaults() (Config, error) {

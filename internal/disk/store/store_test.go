@@ -366,7 +366,7 @@ func TestStartOnADiskNearlyFull(t *testing.T) {
 	if err := s.SetMeta(MetaCluster, []byte("bound")); err != nil {
 		t.Errorf("binding: %v", err)
 	}
-	if err := s.Room(); !errors.Is(err, ErrDiskFull) {
+	if err := s.RoomFor(s.cfg.ReserveBytes); !errors.Is(err, ErrDiskFull) {
 		t.Errorf("room: %v", err)
 	}
 	if err := put(s, 0, "key", "1", 1); !errors.Is(err, ErrDiskFull) {

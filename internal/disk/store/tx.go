@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -97,23 +98,20 @@ func (s *Store) update(how commit, fn func(*Tx) error) error {
 	return nil
 }
 
-// Room fails with ErrDiskFull while the disk has less free space than the reserve, so
-// that Update would.
-func (s *Store) Room() error {
+// Reclaim gives the space of removed rows back to the file system: see [folder.Folder.Reclaim].
+func (s *Store) Reclaim(ctx context.Context) error {
 	if err := s.use(); err != nil {
 		return err
 	}
 	defer s.life.users.Done()
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	return s.measureSpace()
+	return s.folder.Reclaim(ctx)
 }
 
-// RoomFor fails if so many bytes more would use up the reserve. A disk that does not tell has room.
+// RoomFor fails with ErrDiskFull if the disk has less free space than bytes. A disk that does not tell has room.
 func (s *Store) RoomFor(bytes int64) error {
 	usage, err := cmp.Or(s.cfg.FS, vfs.Default).GetDiskUsage(s.cfg.Dir)
-	if need := bytes + max(s.cfg.ReserveBytes, 0); err == nil && usage.AvailBytes < uint64(need) {
-		return fmt.Errorf("%w: %d bytes free, %d needed", ErrDiskFull, usage.AvailBytes, need)
+	if err == nil && usage.AvailBytes < uint64(bytes) {
+		return fmt.Errorf("%w: %d bytes free, %d needed", ErrDiskFull, usage.AvailBytes, bytes)
 	}
 	return nil
 }

@@ -100,6 +100,9 @@ func (s *Structure) Len() int {
 // Bytes estimates the memory that the elements take.
 func (s *Structure) Bytes() int64 { return int64(s.byID.Bytes() + s.byScore.Bytes()) }
 
+// Payload returns the bytes of the elements alone. An element counts the same in any structure of its kind.
+func (s *Structure) Payload() int64 { return int64(s.byID.Size()) }
+
 // Root returns the value of the structure's entry, which [ParseRoot] reads.
 func (s *Structure) Root() []byte { return s.AppendRoot(nil) }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // The alarms of single members.
@@ -152,10 +154,14 @@ func diskFull(_ *View, m *Member) Alarm {
 }
 
 func diskFilling(_ *View, m *Member) Alarm {
-	if !m.Disk.Filling() || m.Disk.Full() {
-		return Alarm{}
+	switch l := m.limits(); {
+	case m.Disk == nil, m.Disk.Full():
+	case l.Disk == budget.High:
+		return lackOfRoom(m, "writes are refused below "+sizeText(l.DiskReserve))
+	case m.Disk.Filling():
+		return lackOfRoom(m, "sink backlogs no longer spill to this disk")
 	}
-	return lackOfRoom(m, "sink backlogs no longer spill to this disk")
+	return Alarm{}
 }
 
 func lackOfRoom(m *Member, means string) Alarm {
@@ -179,6 +185,14 @@ func diskSlow(_ *View, m *Member) Alarm {
 }
 
 func memoryHigh(v *View, m *Member) Alarm {
+	if l := m.limits(); l.Memory >= budget.High {
+		return Alarm{
+			Says: fmt.Sprintf("%s needs %s of memory and its limit is %s: from four fifths of that on, writes that add data are refused.",
+				m.Name, sizeText(l.NeededMemory), sizeText(l.MaxMemory)),
+			Do:      "Delete entries, add members, restart it with a higher --max-memory, or give the largest spaces a --memory-limit. Then check:",
+			Command: v.command("status"),
+		}
+	}
 	if m.Memory == nil || m.Memory.Limit == 0 || m.Memory.Live < m.Memory.Limit/100*memoryShare {
 		return Alarm{}
 	}

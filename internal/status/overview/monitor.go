@@ -34,6 +34,7 @@ type Source interface {
 // Monitor is one member's meters and its view of the grid. It has no goroutine but the one that
 // is lent to Run. All methods may be called concurrently.
 type Monitor struct {
+	Limits         LimitMeter
 	Requests       meter.Requests
 	Commits, Syncs meter.Histogram
 	Embedded       meter.EmbeddedCalls
@@ -95,6 +96,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Sample(ctx context.Context) (*Sample, error) {
 	return m.sample.Get(ctx, Fresh, func() *Sample {
 		s := m.source.Sample()
+		s.Limits = m.Limits.Read()
 		m.Ages.sweep()
 		m.Embedded.Reset()
 		s.Process = &Process{

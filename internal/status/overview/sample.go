@@ -29,6 +29,7 @@ type Sample struct {
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
+	Limits   Limits            `json:"limits,omitzero"`
 	// ApplyError says why the file of --apply is not in force. It is empty if it is.
 	ApplyError string `json:"apply_error,omitempty"`
 	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".

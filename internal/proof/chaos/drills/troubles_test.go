@@ -118,8 +118,9 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.Member(1).Kill()
 		return trouble{s, "member m2", func() { s.up() }}
 	},
-	"disk-full":    func(t *testing.T) trouble { return crowded(t, 200<<20) },
-	"disk-filling": func(t *testing.T) trouble { return crowded(t, 450<<20) },
+	"disk-full":      func(t *testing.T) trouble { return crowded(t, 200<<20) },
+	"disk-filling":   func(t *testing.T) trouble { return crowded(t, 450<<20) },
+	"writes-refused": func(t *testing.T) trouble { return crowded(t, 450<<20) },
 	"memory-high": func(t *testing.T) trouble {
 		t.Setenv("GOMEMLIMIT", "64MiB")
 		s := start(t, 1)

@@ -60,6 +60,14 @@ func (t Tree) Len() int {
 	return t.root.count
 }
 
+// Size returns the bytes of the packed items.
+func (t Tree) Size() int {
+	if t.root == nil {
+		return 0
+	}
+	return t.root.size
+}
+
 // Bytes estimates the memory that the tree takes.
 func (t Tree) Bytes() int {
 	if t.root == nil {

@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+)
+
+// The memory limit of a space is for all its partitions together: one list may take nearly all of it. A leader compares
+// the partitions on its member with their part of the limit. That is exact where every member holds every partition.
+
+// spaceUse is the memory that a space with a limit takes on a member, in bytes.
+type spaceUse struct {
+	resident int64
+	limit    int64 // the part of the space's limit for the member's partitions
+	uneven   bool  // some partition is above archiveHold of an equal share
+}
+
+func (u spaceUse) above(percent int64) bool { return u.resident > u.limit*percent/100 }
+
+// crowdedSpace is what the leader's last round has found out about a space that is near its limit, or uneven.
+type crowdedSpace struct {
+	pinned bool // none of its entries in this group can ever be evicted
+}
+
+// useOf measures a space that has a memory limit.
+func (n *localNode) useOf(id space.ID, limit int64) (u spaceUse) {
+	share := limit / int64(max(len(n.control.State().Table), 1))
+	for i := range n.groups {
+		if h := n.groups[i].Load(); h != nil {
+			for _, p := range h.fsm.all() {
+				resident := p.Resident(id)
+				u.resident, u.limit, u.uneven = u.resident+resident, u.limit+share, u.uneven || resident > share*archiveHold/100
+			}
+		}
+	}
+	return u
+}
+
+// crowdedSpace returns what the last round has found, if the space is crowded.
+func (a *archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
+	if all := a.crowded.Load(); all != nil {
+		c, crowded = (*all)[id]
+	}
+	return c, crowded
+}
+
+// awaitMemory blocks until the spaces that a command grows are below archiveHold. It fails with space.CodeFull at until
+// or when ctx ends, and at once if eviction cannot help.
+func (a *archiver) awaitMemory(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
+	var checked []space.ID
+	for partition, part := range partsOf(home, c) {
+		p := a.fsm.partition(partition)
+		if p == nil || !p.Archives() {
+			continue
+		}
+		for i := range part.Ops {
+			id := part.Ops[i].Space
+			limit := p.MemoryLimit(id)
+			if limit == 0 || i > 0 && id == part.Ops[i-1].Space || slices.Contains(checked, id) {
+				continue
+			}
+			// The sum is needed only if some partition exceeds its share.
+			_, crowded := a.crowdedSpace(id)
+			if !crowded && p.Resident(id) <= limit/int64(len(a.control.State().Table))*archiveHold/100 {
+				continue
+			}
+			checked = append(checked, id)
+			if a.member.useOf(id, limit).above(archiveHold) && growth.Of(c.Ops) == growth.Adds && a.grows(home, c, id) {
+				if err := a.awaitEviction(ctx, id, limit, until); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (a *archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, until time.Time) error {
+	for a.member.useOf(id, limit).above(archiveHold) {
+		if c, _ := a.crowdedSpace(id); c.pinned || !a.hasStore {
+			return rpc.NoRoom(a.noMemory(id), "structures and entries with a lease stay in memory, as do all without a data directory; delete some, or raise or lift the limit")
+		}
+		if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
+			return &space.Error{
+				Code: space.CodeFull, Detail: a.noMemory(id),
+				Hint: "nothing was changed; a member's store is behind, or most entries have a lease: see spacegrid pump status, or raise or lift the limit",
+			}
+		}
+	}
+	return nil
+}
+
+// noMemory says that a space is at its memory limit.
+func (a *archiver) noMemory(id space.ID) string {
+	name := fmt.Sprint(id)
+	if def, ok := a.control.State().SpaceByID(id); ok {
+		name = strconv.Quote(def.Name)
+	}
+	return fmt.Sprintf("space %s has used its memory limit up, and its entries cannot go to the archive", name)
+}

@@ -1,0 +1,193 @@
+package cluster
+
+import (
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
+)
+
+const (
+	// measureEvery is how often a member measures its memory and disk, and measureHighEvery how often once either
+	// is at budget.High. What is written in between has to fit above the marks.
+	measureEvery     = 100 * time.Millisecond
+	measureHighEvery = 20 * time.Millisecond
+	// A member that is short of memory collects garbage at most every collectEvery, and then rests collectRest times
+	// as long as that took.
+	collectEvery = time.Second
+	collectRest  = 10
+)
+
+// applySizes fills in the sizes that the configuration leaves open from the limit of memory and the size of the disk.
+func (e *nodeEnv) applySizes() {
+	c := &e.cfg
+	var disk uint64
+	if c.Dir != "" {
+		if _, disk = folder.Room(c.Logs.FS, c.Dir); disk == 0 { // it may not exist yet
+			_, disk = folder.Room(c.Logs.FS, filepath.Dir(c.Dir))
+		}
+	}
+	e.sizes = budget.SizesFor(c.MaxMemory, int64(disk))
+	orDefault(&c.RetentionBytes, e.sizes.Retention)
+	orDefault(&c.BacklogBytes, e.sizes.Backlog)
+	orDefault(&c.Logs.MemTableBytes, uint64(e.sizes.LogMemTable))
+	orDefault(&c.Logs.CacheBytes, e.sizes.LogCache)
+	orDefault(&c.Logs.RecentBytes, e.sizes.RecentLog)
+}
+
+func orDefault[T int64 | uint64](field *T, value T) {
+	if *field == 0 {
+		*field = value
+	}
+}
+
+// logSizes returns the bytes of log that a group applies between snapshots, and that it keeps after one.
+func (e *nodeEnv) logSizes(durable bool) (between, trailing int64) {
+	between, trailing = e.sizes.MemoryLog, e.sizes.MemoryLog
+	if durable {
+		between, trailing = e.sizes.DiskLog, e.sizes.DiskTrailing
+	}
+	if e.cfg.SnapshotLogBytes != 0 {
+		between = e.cfg.SnapshotLogBytes
+	}
+	return between, trailing
+}
+
+// pressureMonitor measures this member's memory and disk, and publishes their levels. It runs on one goroutine.
+type pressureMonitor struct {
+	n      *localNode
+	own    pressure
+	sender pressureSender
+
+	// The live heap is only known after a collection, and an idle process starts none. So the monitor asks for one
+	// before it refuses writes, and from then on regularly, to see deletes.
+	collect   chan struct{}             // capacity 1
+	collected atomic.Pointer[time.Time] // when the last collection that it asked for began
+	fullSince time.Time                 // since when memory measures at budget.Full or above; zero if it does not
+}
+
+// startPressureMonitor starts the goroutines of a member that has a limit. It measures once before it returns.
+func (n *localNode) startPressureMonitor() {
+	if n.cfg.MaxMemory <= 0 && n.storage == nil {
+		return
+	}
+	m := &pressureMonitor{
+		n: n, own: pressure{Member: n.name}, sender: pressureSender{n: n, peers: map[MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
+	}
+	m.collected.Store(new(time.Time))
+	r := &spaceReclaimer{n: n, due: make(chan struct{}, 1)}
+	m.measure(r)
+	n.wg.Go(m.collectGarbage)
+	n.wg.Go(r.run)
+	n.wg.Go(func() {
+		for n.ctx.Err() == nil {
+			every := wake.OnBeat(measureEvery)
+			if m.own.level() > budget.Normal {
+				every = measureHighEvery
+			}
+			n.sleep(every, nil, nil)
+			m.measure(r)
+		}
+	})
+}
+
+func (m *pressureMonitor) measure(r *spaceReclaimer) {
+	n, was := m.n, m.own
+	limits := overview.Limits{MaxMemory: n.cfg.MaxMemory}
+	if limits.MaxMemory > 0 {
+		limits.NeededMemory, m.own.Memory = m.measureMemory()
+		n.monitor.Limits.Scripts.SetStrict(m.own.Memory >= budget.Full)
+	}
+	if disk, known := n.measureDisk(); known {
+		limits.DiskReserve, m.own.Disk = disk.Mark(), disk.Level(was.Disk)
+		r.keepBallast(disk)
+	}
+	limits.Memory, limits.Disk = m.own.Memory, m.own.Disk
+	n.monitor.Limits.Publish(limits)
+	if m.own != was {
+		n.pressures.set(m.own)
+	}
+	switch short := m.own.level() >= budget.Full; {
+	case short && was.level() < budget.Full:
+		n.log.Warn("writes that add data are refused", "reason", m.own.refusal(), "needed_memory", limits.NeededMemory,
+			"max_memory", limits.MaxMemory, "disk_reserve", limits.DiskReserve)
+	case !short && was.level() >= budget.Full:
+		n.log.Info("this member has room for writes again")
+	}
+	m.sender.send(n.ctx, m.own)
+	if m.own.Disk >= budget.High || m.own.Memory >= budget.Full {
+		wake.Signal(r.due)
+	}
+}
+
+func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
+	collected := *m.collected.Load()
+	needed = m.n.neededMemory()
+	if level = budget.MemoryLevel(m.n.cfg.MaxMemory, needed, m.own.Memory); level < budget.Full {
+		m.fullSince = time.Time{}
+		return needed, level
+	}
+	if m.fullSince.IsZero() {
+		m.fullSince = time.Now()
+	}
+	wake.Signal(m.collect)
+	// A collection under load also counts what was allocated while it ran, so one reading may be too high.
+	confirmed := !collected.Before(m.fullSince) || time.Since(collected) < collectEvery
+	if level == budget.Full && m.own.Memory < budget.Full && !confirmed && time.Since(m.fullSince) < collectEvery {
+		return needed, budget.High
+	}
+	return needed, level
+}
+
+func (m *pressureMonitor) collectGarbage() {
+	n := m.n
+	for {
+		select {
+		case <-m.collect:
+		case <-n.ctx.Done():
+			return
+		}
+		began := time.Now()
+		if n.cfg.NeededMemory == nil {
+			runtime.GC()
+		}
+		m.collected.Store(&began)
+		n.sleep(max(collectEvery, collectRest*time.Since(began)), nil, nil)
+	}
+}
+
+// neededMemory returns the bytes that count against NodeConfig.MaxMemory.
+func (n *localNode) neededMemory() int64 {
+	switch {
+	case n.cfg.NeededMemory != nil:
+		return n.cfg.NeededMemory()
+	case n.storage == nil:
+		return budget.Needed()
+	}
+	return budget.Needed() + n.sizes.OffHeap()
+}
+
+// measureDisk returns the state of the data directory's file system, if there is one and it tells.
+func (n *localNode) measureDisk() (disk budget.Disk, known bool) {
+	if n.storage == nil {
+		return disk, false
+	}
+	free, total := folder.Room(n.cfg.Logs.FS, n.cfg.Dir)
+	disk = budget.Disk{Free: int64(free), Reserve: n.sizes.Reserve}
+	for i := range n.groups {
+		if h := n.groups[i].Load(); h != nil && h.durableLog {
+			disk.Snapshots += h.group.SnapshotRoom()
+		}
+	}
+	return disk, total > 0
+}
+
+// lacksMemoryFor reports whether so many bytes more would bring this member to budget.Full.
+func (n *localNode) lacksMemoryFor(bytes int64) bool {
+	return n.cfg.MaxMemory > 0 && budget.MemoryLevel(n.cfg.MaxMemory, n.neededMemory()+bytes, budget.Normal) >= budget.Full
+}

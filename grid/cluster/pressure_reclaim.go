@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
+)
+
+const (
+	// A member reclaims space at most every reclaimEvery, and then rests reclaimRest times as long as that took.
+	reclaimEvery = time.Second
+	reclaimRest  = 2
+	// ballastFrom is the free space above the reserve below which a member allocates its ballast. A disk with more is
+	// far from full, and short-lived members on it are spared the file.
+	ballastFrom = 4 << 30
+)
+
+// reclaimableStore is a Store on a disk that can fill up.
+type reclaimableStore interface {
+	// Reclaim gives the space of deleted entries back to the file system.
+	Reclaim(ctx context.Context) error
+	// AllocateBallast sets disk space aside for the next start.
+	AllocateBallast() error
+}
+
+// spaceReclaimer frees what deleted entries still occupy while the member is short of room. Snapshots, logs and the
+// store's tables let go of them only as further writes arrive, and those are being refused.
+type spaceReclaimer struct {
+	n   *localNode
+	due chan struct{} // capacity 1
+
+	ballast bool // it has been allocated; belongs to the pressureMonitor
+
+	cause  reclaimCause // at the previous round
+	rounds int          // that are left for that cause
+}
+
+// reclaimCause is a reason to reclaim space when it changes.
+type reclaimCause struct {
+	changes      space.Seq // the sum of the partitions' last changes
+	memory, disk budget.Level
+}
+
+// keepBallast allocates the ballast once, when the disk begins to fill but has room for it.
+func (r *spaceReclaimer) keepBallast(disk budget.Disk) {
+	store, ok := r.n.cfg.Store.(reclaimableStore)
+	spare := disk.Free - disk.Mark()
+	if !ok || r.ballast || spare > ballastFrom || spare < r.n.sizes.Ballast+disk.Reserve/2 {
+		return
+	}
+	r.ballast = true
+	if err := store.AllocateBallast(); err != nil {
+		r.n.log.Warn("there is no ballast: if the disk fills up, free some space before the next start", "err", err)
+	}
+}
+
+func (r *spaceReclaimer) run() {
+	n := r.n
+	for {
+		select {
+		case <-r.due:
+		case <-n.ctx.Done():
+			return
+		}
+		began := time.Now()
+		if err := r.round(); err != nil && n.ctx.Err() == nil {
+			r.rounds++
+			n.log.Warn("the space of deleted entries is not reclaimed yet", "err", err)
+		}
+		n.sleep(max(reclaimEvery, reclaimRest*time.Since(began)), nil, nil)
+	}
+}
+
+// round reclaims space, unless nothing has changed since the rounds before it.
+func (r *spaceReclaimer) round() (err error) {
+	n, limits := r.n, r.n.monitor.Limits.Read()
+	logs, _ := n.changelogs()
+	var changes space.Seq
+	for _, log := range logs {
+		changes += log.Last()
+	}
+	if now := (reclaimCause{changes, limits.Memory, limits.Disk}); now != r.cause {
+		r.cause, r.rounds = now, replica.DefaultSnapshotsKept // each round replaces one
+	}
+	if r.rounds == 0 {
+		return nil
+	}
+	full := limits.Disk >= budget.Full
+	r.rounds--
+	for i := range n.groups {
+		// A snapshot in memory keeps the entries that were removed after it.
+		if h := n.groups[i].Load(); h != nil && (h.durableLog && full || !h.durableLog && limits.Memory >= budget.Full) {
+			err = errors.Join(err, h.renewSnapshot(limits.Disk))
+		}
+	}
+	if limits.Disk >= budget.High {
+		err = errors.Join(err, n.storage.Reclaim(n.ctx))
+	}
+	if store, ok := n.cfg.Store.(reclaimableStore); ok && full {
+		err = errors.Join(err, store.Reclaim(n.ctx))
+	}
+	return err
+}
+
+// renewSnapshot takes a snapshot, unless the replica has no state yet or the disk has no room for it. On a critical
+// disk it first gives up the older snapshots.
+func (h *groupReplica) renewSnapshot(disk budget.Level) error {
+	if len(h.fsm.all()) == 0 || h.quarantined.Load() {
+		return nil
+	}
+	if disk == budget.Critical {
+		if err := h.group.DropOlderSnapshots(); err != nil {
+			return err
+		}
+	}
+	if h.durableLog {
+		var bytes int64
+		if err := h.group.Inspect(h.ctx, func() { bytes = h.fsm.bytes() }); err != nil {
+			return err
+		}
+		if free, _ := folder.Room(h.n.cfg.Logs.FS, h.n.cfg.Dir); int64(free) < bytes+h.n.sizes.StoreReserve {
+			return nil
+		}
+	}
+	return h.group.Snapshot(h.ctx)
+}
+
+// bytes returns the size of the entries and changelogs of all partitions. Only the apply goroutine may call it.
+func (h *groupFSM) bytes() (sum int64) {
+	for _, p := range h.all() {
+		status := p.Status()
+		sum += status.Bytes + status.LogBytes
+	}
+	return sum
+}
