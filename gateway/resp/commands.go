@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 const (
@@ -81,6 +82,7 @@ type Commands struct {
 	scriptsEvicted sync.Once
 	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.
 	scriptTimeout time.Duration
+	scriptMemory  *budget.Pool // nil if the member has no memory limit
 	// forwarded caches the scripts that other members have sent here, apart from those that clients can name.
 	forwarded scriptCache
 	// scriptsInPort turns off running scripts on leaders, for tests and benchmarks of the general route.
@@ -155,6 +157,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
 	h.transactions = h.grid.Host().PortCounts()
 	if h.grid.Node() != nil {
+		h.scriptMemory = h.grid.Node().Monitor().Limits.Scripts
 		_ = h.grid.Handle(access.PortUnit, "", leaderScripts{h}) // it replaces an earlier port's, and cannot fail on a member
 	}
 	needs, checks := needsByName(), modeChecks()

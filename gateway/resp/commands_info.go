@@ -117,7 +117,7 @@ func infoClients(cs *connState, b *strings.Builder) {
 // heapMetrics are the memory statistics that the runtime provides without stopping the world.
 var heapMetrics = [...]string{"/memory/classes/heap/objects:bytes", "/memory/classes/total:bytes"}
 
-func infoMemory(_ *connState, b *strings.Builder) {
+func infoMemory(cs *connState, b *strings.Builder) {
 	var samples [len(heapMetrics)]metrics.Sample
 	for i, name := range heapMetrics {
 		samples[i].Name = name
@@ -128,11 +128,19 @@ func infoMemory(_ *connState, b *strings.Builder) {
 	infoLine(b, "used_memory_human", megabytes(used))
 	infoLine(b, "used_memory_rss", total)
 	infoLine(b, "used_memory_rss_human", megabytes(total))
-	infoLine(b, "maxmemory", 0)
-	infoLine(b, "maxmemory_human", megabytes(0))
+	infoLine(b, "maxmemory", cs.commands.maxMemory())
+	infoLine(b, "maxmemory_human", megabytes(cs.commands.maxMemory()))
 	infoLine(b, "maxmemory_policy", "noeviction")
 	infoLine(b, "mem_allocator", "go")
 	infoLine(b, "mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(total)/float64(max(used, 1))))
+}
+
+// maxMemory returns the member's memory limit in bytes, or 0 if it has none or the grid is remote.
+func (h *Commands) maxMemory() uint64 {
+	if h.grid.Node() == nil {
+		return 0
+	}
+	return uint64(h.grid.Node().Monitor().Limits.Read().MaxMemory)
 }
 
 func megabytes(n uint64) string { return fmt.Sprintf("%.2fM", float64(n)/(1<<20)) }

@@ -426,7 +426,40 @@ func (cs *connState) clearDatabase(db int) error {
 	case err != nil:
 		return err
 	}
+	if def, ok := cs.commands.grid.Router().State().SpaceByID(id); ok && def.MemoryLimit > 0 {
+		return cs.clearByKeys(id)
+	}
 	return cs.clearSpace(id)
+}
+
+// clearByKeys removes the entries of a space with a memory limit, page by page. Its partitions cannot clear it
+// themselves, because they do not know the keys in the archive.
+func (cs *connState) clearByKeys(id space.ID) error {
+	g := cs.commands.grid
+	b, cleared := g.NewBatch(), false
+	for from, done := (grid.Bookmark{}), false; !done; {
+		var entries []grid.Entry
+		var err error
+		if entries, from, done, err = g.Page(cs.ctx, id, from, clearPage); err != nil {
+			return partialError(cleared, err)
+		}
+		b.Reset()
+		for i := range entries {
+			b.Do(space.Op{Code: space.OpTake, Space: id, Key: entries[i].Key})
+		}
+		failed := g.Run(cs.ctx, b)
+		for at := range entries {
+			if _, err := b.Result(at); err == nil {
+				cleared = true
+			} else if !errors.Is(err, space.ErrNotFound) {
+				failed = worseError(failed, err)
+			}
+		}
+		if failed != nil {
+			return partialError(cleared, failed)
+		}
+	}
+	return nil
 }
 
 func (cs *connState) clearSpace(id space.ID) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // The limits of one run of a script. A script that exceeds one has no effect.
@@ -41,6 +42,7 @@ type scriptRun struct {
 	cs       *connState
 	readOnly bool
 	started  time.Time
+	memory   budget.Reservation
 	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
 	replies txnReplies
 	writer  *Writer
@@ -66,7 +68,7 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 	if cs.forwarded != nil || cs.followsUncommitted {
 		config.Limits.Steps = leaderScriptSteps
 	}
-	err := s.program.Run(config, r.reply)
+	err := r.run(s, config)
 	cs.session.Select(db)
 	r.scriptRun = scriptRun{}
 	r.globals.Set(lua.String("KEYS"), nil)
@@ -83,6 +85,15 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 	case err != nil:
 		cs.overlay.failed = err
 	}
+}
+
+// run runs a script within the memory that all scripts share.
+func (r *scriptRunner) run(s *script, config lua.Config) error {
+	if pool := r.cs.commands.scriptMemory; pool != nil {
+		r.memory, config.Reserve = pool.Reserve(), r.reserve
+		defer r.memory.Release()
+	}
+	return s.program.Run(config, r.reply)
 }
 
 func listOf(args [][]byte) *lua.Table {

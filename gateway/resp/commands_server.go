@@ -181,7 +181,7 @@ type configSettings struct {
 func (h *Commands) fixedSettings() map[string]string {
 	return map[string]string{
 		"appendonly": "no", "save": "", "databases": strconv.Itoa(Databases),
-		"maxmemory": "0", "maxmemory-policy": "noeviction", "maxclients": strconv.Itoa(h.maxClients()),
+		"maxmemory": strconv.FormatUint(h.maxMemory(), 10), "maxmemory-policy": "noeviction", "maxclients": strconv.Itoa(h.maxClients()),
 		"cluster-enabled": h.clusterWord("yes", "no"), "port": strconv.Itoa(h.config.Port),
 		"proto-max-bulk-len": strconv.Itoa(1 << 20), "dir": "", "dbfilename": "",
 		"slaveof": "", "replicaof": "", "requirepass": "", "io-threads": "1",

@@ -14,6 +14,8 @@ const (
 	tableBytes   = 80
 	closureBytes = 64
 	stringBytes  = 16 // besides its content
+	// reserveBytes is how much a run may allocate before it calls Config.Reserve, and the least that it asks for.
+	reserveBytes = 128 << 10
 	// bytesPerStep is how many bytes can be compared, hashed or searched in one step.
 	bytesPerStep = 64
 	// callSteps is the cost of a call, and errorSteps that of raising and catching an error.
@@ -49,6 +51,9 @@ type Config struct {
 	Globals *Table
 	// Seed is the seed of math.random.
 	Seed int32
+	// Reserve is called before the run allocates so many more bytes, in steps. It may block. An error aborts the run.
+	// If it is nil, only Limits apply.
+	Reserve func(bytes int) error
 }
 
 // Error is an error that a script has raised and not caught.
@@ -72,6 +77,9 @@ type State struct {
 	stack   int        // counts towards maxStack
 	calls   []callSite // of the functions that are running, outermost first
 	aborted error
+
+	reserve    func(bytes int) error
+	unreserved int // of Limits.Bytes, what is not in left yet
 }
 
 // position is a place in a source. The zero value stands for Go code.
@@ -110,6 +118,9 @@ type frame struct {
 // [State.Abort].
 func (p *Program) Run(c Config, use func(*State, Value)) (err error) {
 	s := &State{left: c.Limits, globals: c.Globals, library: standardLibrary(), calls: make([]callSite, 0, 4)}
+	if s.reserve = c.Reserve; s.reserve != nil && c.Bytes > reserveBytes {
+		s.left.Bytes, s.unreserved = reserveBytes, c.Bytes-reserveBytes
+	}
 	s.seed(c.Seed)
 	defer func() {
 		if s.aborted != nil {
@@ -157,8 +168,20 @@ func (s *State) Step(n int) {
 // Allocate charges n bytes, and aborts the run if that exceeds its limit.
 func (s *State) Allocate(n int) {
 	if s.left.Bytes -= n; s.left.Bytes < 0 {
+		s.reserveMore()
+	}
+}
+
+// reserveMore covers what the run has overdrawn, or aborts it.
+func (s *State) reserveMore() {
+	if -s.left.Bytes > s.unreserved {
 		s.Abort(ErrMemory)
 	}
+	bytes := min(max(-s.left.Bytes, reserveBytes), s.unreserved)
+	if err := s.reserve(bytes); err != nil {
+		s.Abort(err)
+	}
+	s.left.Bytes, s.unreserved = s.left.Bytes+bytes, s.unreserved-bytes
 }
 
 // scan charges for comparing or hashing v.
