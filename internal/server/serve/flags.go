@@ -51,6 +51,7 @@ type Flags struct {
 	backupEvery time.Duration
 	atomicMSET  bool
 	respPerHost int
+	maxMemory   memoryFlag
 }
 
 // Register gives the flags to a command.
@@ -59,6 +60,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.Config.Name, "name", "", "the member's name, unique and stable; generated once if empty")
 	p.StringVar(&f.Config.Dir, "dir", "", "data directory; without one, nothing is persisted")
 	p.StringVar(&f.durability, "durability", "", "disk: acknowledge after a majority has synced; memory: after a majority has received the write, so the latest writes are lost if all fail at once (default: disk with --dir)")
+	p.Var(&f.maxMemory, "max-memory", "memory limit of the process, such as 4GiB, or off; near it, writes that add data are refused (default: the container's limit, or the machine's memory)")
 	p.StringSliceVar(&f.Config.Join, "join", nil, "gossip addresses of other members")
 	p.IntVar(&f.Config.Expect, "expect", 1, "number of members that form the initial cluster")
 	p.StringVar(&f.Config.Cluster, "cluster", "", "cluster name, which keeps separate clusters from merging")

@@ -24,3 +24,14 @@ func TestLimitsAreCheckedAtTheStart(t *testing.T) {
 		}
 	}
 }
+
+// --max-memory takes a size that a member can run with, or off.
+func TestMaxMemoryFlag(t *testing.T) {
+	const refused = -1
+	for text, want := range map[string]int64{"4GiB": 4 << 30, "134217728": 128 << 20, "off": 0, "0": refused, "127MiB": refused, "much": refused} {
+		var f memoryFlag
+		if err := f.Set(text); (err != nil) != (want == refused) || err == nil && f.bytes != want {
+			t.Errorf("%s: %d bytes, %v", text, f.bytes, err)
+		}
+	}
+}

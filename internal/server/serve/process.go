@@ -20,7 +20,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
 	"github.com/spacegrid/spacegrid/internal/network/tcp"
-	"github.com/spacegrid/spacegrid/internal/server/collector"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -58,9 +57,9 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 	ctx, restoreFailed := p.backups.untilRestoreFails(ctx)
 	defer func() { err = cmp.Or(restoreFailed(), err) }()
 	err = p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
-		collector.Tune(ctx, log)
 		pace.MonitorCPU()
 		c := p.Config
+		c.MaxMemory = p.limitMemory(ctx, log)
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		c.Readers = sinkkinds.Readers()
 		c.Backups = p.hostBackups(log)
