@@ -174,7 +174,7 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 # The tests of these targets run the command: see internal/proof/binarytest.
 WITH_BINARY := addresses alarms alarms-calm alerts autoscale backups backups-bench connectors-kafka connectors-nats \
 	connectors-postgres connectors-postgres-bench connectors-readers console console-cost console-jobs console-large \
-	console-shots counts fencing provisioner pump-faults queues-bench redis-libraries replay replicated transactions
+	console-shots counts fencing limits provisioner pump-faults queues-bench redis-libraries replay replicated transactions
 $(WITH_BINARY): bin/spacegrid
 $(WITH_BINARY): export SPACEGRID_LAB_BINARY ?= $(CURDIR)/bin/spacegrid
 
@@ -184,6 +184,7 @@ include internal/proof/backups.mk
 include internal/proof/connectors.mk
 include internal/proof/fencing.mk
 include internal/proof/libraries.mk
+include internal/proof/limits.mk
 include internal/proof/provisioner.mk
 include internal/proof/queries.mk
 include internal/proof/replay.mk
