@@ -13,7 +13,7 @@ appPort: 0
 
 # The number of members. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3
-# A member's entries must fit in its memory limit.
+# Plan for twice the size of a member's entries. Near its memory limit, it refuses writes that add data.
 resources:
   requests: {cpu: 250m, memory: 1Gi}
   limits: {memory: 1Gi}
