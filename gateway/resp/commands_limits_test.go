@@ -98,7 +98,7 @@ func TestMemberNearItsMemoryLimit(t *testing.T) {
 				p.expect("SET k v", oom)
 				percent.Store(76)
 				time.Sleep(time.Second)
-				p.expect("SET k v;CONFIG GET maxmemory", fmt.Sprintf(`\+OK;.*"%d".`, testMaxMemory))
+				p.expect("SET k v;CONFIG SET maxmemory 0;CONFIG GET maxmemory", fmt.Sprintf(`\+OK;\+OK;.*"%d".`, testMaxMemory))
 			}, option)
 		})
 	}

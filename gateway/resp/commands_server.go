@@ -250,7 +250,9 @@ func configSet(cs *connState, c Command) {
 		name := strings.ToLower(string(args[i]))
 		change, reason := cs.commands.slowLogChange(name, args[i+1])
 		value, fixed := facts[name]
-		if fixed && value != string(args[i+1]) {
+		// Test harnesses set maxmemory to 0 so that nothing is evicted, and nothing ever is.
+		noEviction := name == "maxmemory" && string(args[i+1]) == "0"
+		if fixed && value != string(args[i+1]) && !noEviction {
 			reason = "can't set immutable config"
 		}
 		switch _, ignored := known[name]; {
