@@ -139,7 +139,7 @@ func TestBlockedTimeIsNotCounted(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		connect := portOf(t, c.Member(1))
 		p, operator := connect(), connect()
-		operator.expect("SPACE.CREATE jobs;CONFIG SET slowlog-log-slower-than 5000000;CLIENT LIST", `.*id=1 .* cmd=NULL .*id=2 .* cmd=client\|list .*`)
+		operator.expect("CONFIG SET slowlog-log-slower-than 5000000;SPACE.CREATE jobs;CLIENT LIST", `.*id=1 .* cmd=NULL .*id=2 .* cmd=client\|list .*`)
 		for _, line := range []string{"BLPOP l 6", "XREAD BLOCK 6000 STREAMS s $", "SPACE.TAKE jobs KEY k WAIT 6000"} {
 			expect := p.block(line)
 			operator.expect("CLIENT LIST ID 1", `.* cmd=`+strings.ToLower(strings.Fields(line)[0])+` .*`)
