@@ -146,6 +146,9 @@ func TestDecimalsInAnEventualSpace(t *testing.T) {
 		if r, err := spaces[0].Aggregate(ctx, nil, grid.Sum("free")); err != nil || r.Rows[0].Values[0] != "0.90" {
 			t.Errorf("the sum is %v, %v", r, err)
 		}
+		_, err := c.Member(0).AlterSpace(ctx, "purses", grid.Alteration{AddFields: []space.Field{{Path: "free", Type: predicate.Decimal, Precision: 20, Scale: 3}}})
+		must(t, err)
+		must(t, spaces[0].Change(ctx, "a", grid.AddDecimal("free", "0.001"))) // the view has been opened at the old scale
 	})
 }
 
