@@ -147,7 +147,8 @@ func (f *follower) apply(it *Item) error {
 }
 
 // followIndexes gives all mirrors the indexes of the space's current definition, if those or the types of
-// its fields have changed. The stream alone does not tell: a snapshot has no definition, and may have been taken after the change.
+// its fields have changed. The stream alone does not tell: a snapshot has no definition, and may have been taken
+// after the change.
 func (f *follower) followIndexes() error {
 	def, err := f.v.set.cfg.Cluster.Space(f.v.def.ID)
 	if err != nil || slices.EqualFunc(def.Indexes, f.indexes.Indexes, sameIndex) && slices.Equal(def.Fields, f.indexes.Fields) {
