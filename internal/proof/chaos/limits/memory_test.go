@@ -140,7 +140,7 @@ func TestBuffersFollowTheLimit(t *testing.T) {
 	t.Logf("needed %d MiB, peak %d MiB, on disk %d MiB", s.limitsOf(m).NeededMemory/mib, s.checkPeak(), sizeOf(m.Dir())/mib)
 }
 
-// The figures of docs/sizing.md: what one more entry takes of memory and disk.
+// Entries of several shapes fit, and the log says what each takes of memory and disk.
 func TestSizeOfAnEntry(t *testing.T) {
 	for _, shape := range []struct {
 		name          string
