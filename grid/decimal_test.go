@@ -133,7 +133,7 @@ func TestDecimalsInAnEventualSpace(t *testing.T) {
 			must(t, err)
 			defer e.Close()
 			must(t, e.Change(ctx, "a", grid.Add("free", 0.1), grid.OrCreate()))
-			must(t, e.Change(ctx, "a", grid.AddDecimal("free", "0.20")))
+			must(t, e.Change(ctx, "a", grid.AddDecimal("free", float32(0.2))))
 			if n, err := e.Count(ctx, grid.Where("free in (0.3, 0.4, 0.6, 0.7, 0.9)")); n != 1 || err != nil {
 				t.Errorf("the pending sum matches %d times, %v", n, err)
 			}

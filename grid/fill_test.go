@@ -3,6 +3,7 @@ package grid_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -48,6 +49,9 @@ func TestLimitsAreFilled(t *testing.T) {
 		es, err := g.ChangeMatch(ctx, "rows", grid.Where("n >= 0"), 1000, grid.Add("n", 0).Max(298), grid.Set("partly", true))
 		if errors.Is(err, grid.ErrPartial) != (len(es) > 0) || errors.Is(err, grid.ErrRange) != (len(es) == 0) || count("partly") != len(es) {
 			t.Errorf("one entry refuses: %d told of, %d changed, %v", len(es), count("partly"), err)
+		}
+		if len(es) > 0 && strings.Contains(err.Error(), "nothing was changed") {
+			t.Errorf("%d entries were changed, but the error is %v", len(es), err)
 		}
 
 		var taken sync.Map

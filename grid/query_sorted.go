@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -82,8 +83,8 @@ func (g *Grid) QueryWarning(ctx context.Context, spaceName string, f Filter, sor
 	if err != nil {
 		return ""
 	}
-	_, condition, _ := filterFor(&def, f) // the query reports an error
-	return g.handle.NumericTextWarning(ctx, def.ID, condition, sorted...)
+	template, condition, _ := filterFor(&def, f) // the query reports an error
+	return g.handle.NumericTextWarning(ctx, def.ID, condition, append(declared.NumberPaths(template), sorted...)...)
 }
 
 // viewRanker returns what ranks the entries of a view whose keys the user may read, or nil if v is nil.

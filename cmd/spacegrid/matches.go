@@ -34,6 +34,9 @@ func (m matches) none(ctx context.Context, err error) error {
 		return err
 	}
 	refusal := &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("nothing matches in space %q", m.space), Hint: m.misspelt(ctx)}
+	if f, err := m.flags.parse(); err == nil && refusal.Hint == "" {
+		refusal.Hint = m.g.QueryWarning(ctx, m.space, f)
+	}
 	if def, err := m.g.Describe(ctx, m.space); err == nil && def.Group != "" && refusal.Hint == "" {
 		refusal.Hint = fmt.Sprintf("entries with the same %s are handed out one at a time, the oldest first", def.Group)
 	}

@@ -91,6 +91,9 @@ same name.`,
 			if err != nil {
 				return err
 			}
+			if filter, err := f.filter.parse(); err == nil && filter != nil && len(args) == 1 {
+				a.noteWarning(g.QueryWarning(c.Context(), args[0], filter))
+			}
 			return a.printEvents(c.Context(), w, &f)
 		},
 	}

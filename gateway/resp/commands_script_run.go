@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -175,6 +177,22 @@ func commandOf(s *lua.State, args []lua.Value) (c Command, refusal string) {
 	return c, ""
 }
 
+// shortenDecimals rewrites the Lua numbers that c gives to decimal fields with the shortest digits that
+// identify them. With the 17 digits of commandOf, 19.99 would be stored as 19.989999999999998.
+func (r *scriptRunner) shortenDecimals(spec *Spec, c Command, args []lua.Value) {
+	if spec.Group != Hashes || spec.Flags&Write == 0 {
+		return
+	}
+	for i := 3; i < len(args); i += 2 { // each value follows its field
+		n, ok := args[i].(lua.Number)
+		if f := float64(n); ok && (f != math.Trunc(f) || math.Abs(f) > 1<<53) {
+			if _, decimal := r.cs.decimalField(c.Args[i-1]); decimal {
+				c.Args[i] = strconv.AppendFloat(nil, f, 'g', -1, 64)
+			}
+		}
+	}
+}
+
 // call runs a command on the overlay, and returns its reply and whether that is an error.
 func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, failed bool) {
 	cs := r.cs
@@ -191,6 +209,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if refusal != "" {
 		return newRecord(s, fieldError, lua.String(refusal)), true
 	}
+	r.shortenDecimals(spec, c, args)
 	if cs.followsUncommitted && !spec.usesKeys() && !spec.isStateless() {
 		s.Abort(errEndsSharedCommit) // a command such as KEYS would miss the writes of the earlier transactions
 	}

@@ -66,12 +66,20 @@ func (h *Handle) AcquireMany(ctx context.Context, def *space.Definition, op spac
 			return f.entries, fmt.Errorf("grid: after %d entries: %w", len(f.entries), err)
 		case err != nil && op.Code == space.OpChangeMatch:
 			// Do not wrap the cause: callers would take it to mean that nothing has changed.
-			return f.entries, fmt.Errorf("%w: %d entries were changed, and others were not: %s", ErrPartial, len(f.entries), err.Error())
+			return f.entries, fmt.Errorf("%w: %d entries were changed, and others were not: %s", ErrPartial, len(f.entries), reasonOf(declared.Explain(&op, err)))
 		}
 		// A take or claim skips a failing group, because callers discard results that come with an error.
 		// They get the error once no other matches are left.
 	}
 	return f.entries, nil
+}
+
+// reasonOf returns the text of an error without a refusal's hint, which may say that nothing was changed.
+func reasonOf(err error) string {
+	if refused, ok := errors.AsType[*space.Error](err); ok {
+		return (&space.Error{Code: refused.Code, Detail: refused.Detail}).Error()
+	}
+	return err.Error()
 }
 
 // add collects one partition's entries. It reports whether to ask that partition again because it

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
@@ -62,7 +63,7 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 		h.QuerySorted(ctx, def, template, condition, o, nil, yield)
 		return
 	}
-	h.WarnOfNumericText(ctx, def.ID, condition)
+	h.WarnOfNumericText(ctx, def.ID, condition, declared.NumberPaths(template)...)
 	if o.Consistent {
 		h.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 		return

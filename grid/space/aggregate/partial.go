@@ -176,9 +176,13 @@ func (p *Partial) hold(n int) error {
 func (p *Partial) sum(c *Column, x *cell, v, key []byte) error {
 	number := numeral(v)
 	if number.form == noNumber {
+		hint := "repair the entry, or add a condition on the field to the filter"
+		if msgp.KindOf(v) == msgp.String {
+			hint += "; if the field holds numbers as text, declare it as a decimal"
+		}
 		return &space.Error{
 			Code: space.CodeWrongKind, Detail: fmt.Sprintf("aggregate: %s: the entry %.100q has a %v there", c.Title(), key, msgp.KindOf(v)),
-			Hint: "repair the entry, or add a condition on the field to the filter",
+			Hint: hint,
 		}
 	}
 	x.n++

@@ -87,15 +87,21 @@ func Explain(op *space.Op, err error) error {
 	if len(paths) < len(op.Mutations) {
 		what += ", or another changed field,"
 	}
+	hint := cmp.Or(refused.Hint, "nothing was changed; set the field to a number")
 	switch refused.Code {
 	case space.CodeRange:
-		what += " would leave its bounds, or the digits of its type"
+		if slices.ContainsFunc(op.Mutations, func(m space.Mutation) bool { return m.Min != nil || m.Max != nil }) {
+			what += " would leave its bounds, or the digits of its type"
+			break
+		}
+		what += " would have more digits than its type allows"
+		hint = "nothing was changed; widen the type, or if the stored value has too many places, run space alter with --rewrite --round"
 	case space.CodeWrongKind:
 		what += " holds NaN, an infinity or no number"
 	default:
 		return err
 	}
-	return &space.Error{Code: refused.Code, Detail: what, Hint: cmp.Or(refused.Hint, "nothing was changed; set the field to a number")}
+	return &space.Error{Code: refused.Code, Detail: what, Hint: hint}
 }
 
 // AtLevel returns the declarations that a grid at a level accepts: below space.LevelDecimal, decimals are of the

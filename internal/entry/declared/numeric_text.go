@@ -30,6 +30,16 @@ func ComparedPaths(condition []byte) (paths []string) {
 	return paths
 }
 
+// NumberPaths returns the top-level fields for which an encoded template has a number.
+func NumberPaths(template []byte) (paths []string) {
+	for name, v := range msgp.EachField(template) {
+		if k := msgp.KindOf(v); k == msgp.Int || k == msgp.Float {
+			paths = append(paths, string(name))
+		}
+	}
+	return paths
+}
+
 // Untyped reports whether a space leaves the type of a field open.
 func Untyped(def *space.Definition, path string) bool {
 	return !slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == path && f.Type != predicate.Any })

@@ -2,7 +2,9 @@ package gocodec
 
 import (
 	"bytes"
+	"math"
 	"reflect"
+	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -29,6 +31,10 @@ func NewArgument(v any) (Argument, error) {
 	switch v := v.(type) {
 	case msgp.Digits:
 		return Argument{Value: plain, digits: v.Text}, err
+	case float32:
+		if f := float64(v); !math.IsInf(f, 0) && !math.IsNaN(f) { // as a float64, 0.1 has 17 digits
+			return Argument{Value: plain, digits: strconv.FormatFloat(f, 'f', -1, 32)}, err
+		}
 	case nil, bool, int, int64, float64, string, []byte, time.Time:
 		if err == nil {
 			return Argument{Value: plain}, nil

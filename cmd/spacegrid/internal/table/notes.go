@@ -39,6 +39,8 @@ func (e *evidence) notes(c *Column, given bool) []string {
 				t = Time
 			}
 			note("it is text because it has both dates and numbers; %q in row %d may be a spreadsheet's number for %s, and %s reads it so", e.serial.cell, e.serial.row, show(day, t), as(t))
+		case e.numbers.almost() && !isCode(e.numbers.misfit.cell) && longNumeralOf(e.numbers.misfit.cell).ok():
+			note("it is text because %.40q in row %d has more digits than a float keeps; %s reads the cells as exact numbers", e.numbers.misfit.cell, e.numbers.misfit.row, as(Decimal))
 		case e.numbers.almost() && !isCode(e.numbers.misfit.cell):
 			note("it is text because of %.40q in row %d, and %d other cells are numbers; %s --skip-bad reads those and leaves out rows like that", e.numbers.misfit.cell, e.numbers.misfit.row, e.numbers.fits, as(Float))
 		case e.moments.almost():
@@ -56,7 +58,7 @@ func (e *evidence) notes(c *Column, given bool) []string {
 		return notes
 	}
 	if e.odd.row > 0 && c.Type != Bytes {
-		if v, ok, err := c.Value(e.odd.cell, false); err == nil && ok {
+		if v, ok, err := c.Value(e.odd.cell, false); err == nil && ok && (c.Type != Decimal || v != e.odd.cell) {
 			note("%.40q is read as %s; %s keeps the text", e.odd.cell, show(v, c.Type), as(Text))
 		}
 	}
