@@ -61,7 +61,7 @@ func TestStoredForms(t *testing.T) {
 	}
 
 	_, err := invoices.Write(ctx, invoice{ID: "long", Total: decimal.RequireFromString("0.12345678901234567891")})
-	wantError(t, err, grid.ErrInvalid, `field "total"`, "option text")
+	wantError(t, err, grid.ErrInvalid, `field "total"`, "option decimal")
 	_, err = invoices.Change(ctx, "new", grid.Add("total", 0.1))
 	wantError(t, err, grid.ErrWrongKind, `"total"`, "rounded")
 	_, err = grid.OpenSpace[struct {

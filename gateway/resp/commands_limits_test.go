@@ -246,10 +246,10 @@ func TestSnapshotOnAMemberWithoutSpareMemory(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		leader := c.Leader("k")
 		away := (leader + 1) % 3
-		p, value := portOf(t, c.Member(leader))(), strings.Repeat("v", 200_000)
+		p, value := portOf(t, c.Member(leader))(), strings.Repeat("v", 50_000)
 		p.expect("SET k first", `\+OK`)
 		c.Isolate(away)
-		for range 30 {
+		for range 120 {
 			p.expect("SET large "+value, `\+OK`)
 		}
 		p.expect("SET k last", `\+OK`)
@@ -257,7 +257,7 @@ func TestSnapshotOnAMemberWithoutSpareMemory(t *testing.T) {
 		c.Heal()
 		c.Ready()
 		c.Kill(leader)
-		portOf(t, c.Member(away))().expect("GET k;STRLEN large;DEL k", `"last";200000;1`)
+		portOf(t, c.Member(away))().expect("GET k;STRLEN large;DEL k", `"last";50000;1`)
 	}, func(c *grid.Config) {
 		c.MaxMemory = testMaxMemory
 		c.Tune = func(n *cluster.NodeConfig) { n.NeededMemory = func() int64 { return testMaxMemory/100*80 - 1 } }

@@ -116,7 +116,8 @@ func (d *Definition) appendDecimals(dst []byte) []byte {
 }
 
 // readDecimals reads what appendDecimals wrote, after the listed fields have been read.
-func (d *Definition) readDecimals(from *decoder) {
+// As a method, it would make every package that names a Definition compile the generic types of the engine.
+func readDecimals(d *Definition, from *decoder) {
 	for listed := len(d.Fields) > 0; len(from.b) > 0; {
 		at := uint64(len(d.Fields))
 		if listed {

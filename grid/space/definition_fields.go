@@ -56,7 +56,7 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 		case fieldSource:
 			d.Source = value.source()
 		case fieldDecimals:
-			d.readDecimals(&value)
+			readDecimals(d, &value)
 		default:
 			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
 			continue

@@ -50,7 +50,7 @@ func given(s *Settings, origin bool) string {
 // line. What config show prints, given as the file, prints the same.
 func TestEveryFlagRoundTrips(t *testing.T) {
 	t.Chdir(t.TempDir())
-	samples := []string{"no", "007", "null", "-", `a #b: "c" \ é`, "[::1]:7382,b:2", "true", "12", "1m30s", "2026-12-29T11:47:00Z", "wait"}
+	samples := []string{"no", "007", "null", "-", `a #b: "c" \ é`, "[::1]:7382,b:2", "true", "12", "1m30s", "2026-12-29T11:47:00Z", "wait", "512MiB"}
 	all, _ := loadSettings(t, "")
 	all.Settings.flags.VisitAll(func(f *pflag.Flag) {
 		tried := f.Name == configFlag

@@ -435,7 +435,7 @@ func TestNotes(t *testing.T) {
 		"A12|12|13|14":                       `because of "A12" in row 2, and 3 other cells are numbers`,
 		"007|12|13|14":                       "",
 		"12|1O":                              `because of "1O" in row 3`,
-		"1|2|123456789012345678901234567890": `in row 4, and 2 other cells are numbers`,
+		"1|2|123456789012345678901234567890": `in row 4 has more digits than a float keeps; --type "cell=decimal"`,
 		"2024-03-04|45356|2024-03-06":        `"45356" in row 3 may be a spreadsheet's number for 2024-03-05, and --type "cell=date"`,
 		strings.Repeat("45356|", 2*maxMisfits) + "2024-03-06": `"45356" in row 2 may be`,
 		"2024-03-04|20240305|2024-03-06":                      `because of "20240305" in row 3, and 2 other cells are days`,
