@@ -1,6 +1,7 @@
 package grid_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -97,7 +98,7 @@ func TestDecimals(t *testing.T) {
 		a, err := g.ReadMatch(ctx, "purses", grid.Template{"id": "a"}, grid.ReadOptions{})
 		must(t, err)
 		want, err := grid.FieldsOf(map[string]any{"id": "a", "free": "0.30", "rate": "1.5", "limit": "7.00", "detail": map[string]any{"fee": "0.50"}})
-		if err != nil || string(a[0].Value) != string(want) {
+		if err != nil || !bytes.Equal(a[0].Value, want) {
 			t.Errorf("a is %q, want %q (%v)", a[0].Value, want, err)
 		}
 		for _, consistent := range []bool{false, true} {

@@ -305,13 +305,15 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 		t.bytes += len(k.key) + len(k.value)
 	}
 	for i := range c.Ops {
-		if o := &c.Ops[i]; o.Code == OpCheckMatch {
-			o, _ = p.conformed(p.space(o.Space), o) // only writes can fail
-			g := guard{space: o.Space, tmpl: append([]byte(nil), o.Template...), pred: append([]byte(nil), o.Predicate...)}
-			g.parse()
-			t.guards = append(t.guards, g)
-			t.bytes += g.bytes()
+		o := &c.Ops[i]
+		if o.Code != OpCheckMatch {
+			continue
 		}
+		o, _ = p.conformed(p.space(o.Space), o) // only writes can fail
+		g := guard{space: o.Space, tmpl: append([]byte(nil), o.Template...), pred: append([]byte(nil), o.Predicate...)}
+		g.parse()
+		t.guards = append(t.guards, g)
+		t.bytes += g.bytes()
 	}
 	return t
 }

@@ -36,7 +36,7 @@ func TestParse(t *testing.T) {
 	}
 	for text, want := range map[string]error{
 		"": decimal.ErrSyntax, "-": decimal.ErrSyntax, ".": decimal.ErrSyntax, "12,50": decimal.ErrSyntax, "1.2.3": decimal.ErrSyntax,
-		" 1": decimal.ErrSyntax, "1e": decimal.ErrSyntax, "e1": decimal.ErrSyntax, "0x10": decimal.ErrSyntax, "1e999999": decimal.ErrTooLong,
+		"1 000": decimal.ErrSyntax, "1e": decimal.ErrSyntax, "e1": decimal.ErrSyntax, "0x10": decimal.ErrSyntax, "1e999999": decimal.ErrTooLong,
 		"1e-401": decimal.ErrTooLong, strings.Repeat("9", decimal.MaxWhole+1): decimal.ErrTooLong,
 		"0." + strings.Repeat("9", decimal.MaxFraction+1): decimal.ErrTooLong,
 	} {

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// MaxWhole and MaxFraction bound the digits before and after the point. They are PostgreSQL's
-	// limits, so that each of its numbers can be stored and compared.
-	MaxWhole    = 131072
+	// MaxWhole bounds the digits before the point. It is PostgreSQL's limit, so that each of its numbers
+	// can be stored and compared.
+	MaxWhole = 131072
+	// MaxFraction bounds the digits after the point, likewise.
 	MaxFraction = 16383
 	// MaxExponent bounds the exponent of scientific notation, so that a short text cannot stand for a
 	// long number. It admits every float.

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -59,11 +60,18 @@ type rig struct {
 	members  string // the file's line about members
 }
 
+// Rigs take consecutive blocks of ports, since a block that is free now may be one that a parallel test is about to
+// use. The first block is random, so that two test processes rarely meet.
+var (
+	firstPortBlock = rand.N(200)
+	portBlocksUsed atomic.Int32
+)
+
 func newRig(t *testing.T, members int) *rig {
 	t.Parallel()
 	r := &rig{T: t, dir: t.TempDir()}
 	for busy := true; busy; {
-		r.portBase, busy = 12000+40*rand.N(200), false
+		r.portBase, busy = 12000+40*((firstPortBlock+int(portBlocksUsed.Add(1)))%200), false
 		for port := range 40 {
 			if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", r.portBase+port)); err != nil {
 				busy = true
