@@ -1,5 +1,6 @@
-// Package storefront is the processing unit of the example shop. It is a package of its own so that
-// spacegrid demo elastic can run it too. As an example, it may change in any release.
+// Package storefront is the example shop with prices in whole cents.
+//
+// Deprecated: examples/shop runs [github.com/spacegrid/spacegrid/examples/shop/webshop], which has exact decimals.
 package storefront
 
 import (
@@ -8,17 +9,15 @@ import (
 	"os"
 	"time"
 
-	"github.com/shopspring/decimal"
-
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 // Item is an entry of the catalogue, which every instance has in memory.
 type Item struct {
-	ID    int             `grid:"id,key"`
-	Name  string          `grid:"name"`
-	Price decimal.Decimal `grid:"price,decimal=12:2"`
+	ID    int    `grid:"id,key"`
+	Name  string `grid:"name"`
+	Cents int    `grid:"cents"`
 }
 
 // Counter counts the visits or the orders of an item.
@@ -29,10 +28,10 @@ type Counter struct {
 
 // Order is a purchase, and the buyer's receipt. The orders of an item are numbered from 1.
 type Order struct {
-	Item   int    `grid:"item,routing"       json:"item"`
-	Number int    `grid:"number,key"         json:"number"`
-	Buyer  string `grid:"buyer"              json:"buyer"`
-	Total  string `grid:"total,decimal=12:2" json:"total"` // such as "7.90"
+	Item   int    `grid:"item,routing" json:"item"`
+	Number int    `grid:"number,key"   json:"number"`
+	Buyer  string `grid:"buyer"        json:"buyer"`
+	Cents  int    `grid:"cents"        json:"cents"`
 }
 
 // Visit asks for the page of an item. With a buyer, it also buys the item.
@@ -44,7 +43,7 @@ type Visit struct {
 // Page is the answer to a visit.
 type Page struct {
 	Name  string `grid:"name"            json:"name"`
-	Total string `grid:"total"           json:"total"` // including shipping
+	Cents int    `grid:"cents"           json:"cents"` // including shipping
 	Order *Order `grid:"order,omitempty" json:"order,omitempty"`
 	PID   int    `grid:"pid"             json:"pid"` // of the process that answered
 }
@@ -57,16 +56,16 @@ var (
 	ErrNoItem = processingunit.Refusal("no-item")
 )
 
-// Shipping asks a partner for the cost of shipping an item.
-type Shipping func(ctx context.Context, item int) (decimal.Decimal, error)
+// Shipping asks a partner for the cost of shipping an item, in cents.
+type Shipping func(ctx context.Context, item int) (int, error)
 
 // FlatRate stands in for a partner that takes 50 ms to answer.
-func FlatRate(ctx context.Context, _ int) (decimal.Decimal, error) {
+func FlatRate(ctx context.Context, _ int) (int, error) {
 	select {
 	case <-time.After(50 * time.Millisecond):
-		return decimal.New(490, -2), nil
+		return 490, nil
 	case <-ctx.Done():
-		return decimal.Zero, ctx.Err()
+		return 0, ctx.Err()
 	}
 }
 
@@ -109,9 +108,9 @@ func (s *shop) visit(ctx context.Context, v Visit) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	page := Page{Name: item.Name, Total: item.Price.Add(shipping).StringFixed(2), PID: os.Getpid()}
+	page := Page{Name: item.Name, Cents: item.Cents + shipping, PID: os.Getpid()}
 	if v.Buyer != "" {
-		order, err := Buy.CallOnce(ctx, s.unit.Grid(), processingunit.RequestID(ctx), Order{Item: v.Item, Buyer: v.Buyer, Total: page.Total})
+		order, err := Buy.CallOnce(ctx, s.unit.Grid(), processingunit.RequestID(ctx), Order{Item: v.Item, Buyer: v.Buyer, Cents: page.Cents})
 		if err != nil {
 			return Page{}, err
 		}

@@ -25,7 +25,7 @@ import (
 	"github.com/shopspring/decimal"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
@@ -134,15 +134,15 @@ func scaleUpAndDown(t *testing.T, base setup) {
 	}
 }
 
-func ordersIn(t *testing.T, db *pgtest.Server) map[storefront.Order]bool {
+func ordersIn(t *testing.T, db *pgtest.Server) map[webshop.Order]bool {
 	conn, err := db.Connect(t.Context(), "postgres")
 	must(t, err)
 	defer conn.Close(t.Context())
 	rows, err := conn.Query(t.Context(), "select item, number, buyer, total::text from orders")
 	must(t, err)
-	orders := map[storefront.Order]bool{}
+	orders := map[webshop.Order]bool{}
 	for rows.Next() {
-		var o storefront.Order
+		var o webshop.Order
 		must(t, rows.Scan(&o.Item, &o.Number, &o.Buyer, &o.Total))
 		orders[o] = true
 	}
@@ -242,7 +242,7 @@ func noRunaway(t *testing.T, base setup) {
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-turns.C:
-			cost, _ := storefront.FlatRate(r.Context(), 0)
+			cost, _ := webshop.FlatRate(r.Context(), 0)
 			fmt.Fprint(w, cost)
 		case <-r.Context().Done():
 		}
@@ -277,7 +277,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	l := startLoad(t.Context(), s.items, 150, 1, s.visit)
 	time.Sleep(3 * time.Second)
 	wantNoFailure(t, "before the faults", l.stop())
-	var want storefront.Sum
+	var want webshop.Sum
 	for _, c := range l.ended() {
 		want.Orders, want.Total = want.Orders+1, want.Total.Add(decimal.RequireFromString(c.page.Total))
 	}
@@ -291,7 +291,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	var sums, raises, cutShort int
 	callers.Go(func() {
 		for ; cli.Sleep(calling, 5*time.Millisecond); sums++ {
-			if sum, err := storefront.Revenue.Call(ctx, s.grid, storefront.Threshold{}); err != nil || sum.Orders != want.Orders || !sum.Total.Equal(want.Total) {
+			if sum, err := webshop.Revenue.Call(ctx, s.grid, webshop.Threshold{}); err != nil || sum.Orders != want.Orders || !sum.Total.Equal(want.Total) {
 				t.Errorf("the sum is %+v, %v; want %+v", sum, err, want)
 				return
 			}
@@ -302,7 +302,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 			n, err := 0, grid.ErrUnavailable
 			for limit := 20 * time.Millisecond; ctx.Err() == nil && (errors.Is(err, grid.ErrIndeterminate) || errors.Is(err, grid.ErrUnavailable)); limit *= 2 {
 				attempt, cancel := context.WithTimeout(ctx, limit)
-				n, err = storefront.Reprice.CallOnce(attempt, s.grid, strconv.Itoa(raises), storefront.Surcharge{Amount: decimal.New(1, -2)})
+				n, err = webshop.Reprice.CallOnce(attempt, s.grid, strconv.Itoa(raises), webshop.Surcharge{Amount: decimal.New(1, -2)})
 				if cancel(); errors.Is(err, grid.ErrPartial) {
 					cutShort++
 				}
@@ -336,7 +336,7 @@ func scatterUnderFaults(t *testing.T, base setup) {
 	callers.Wait()
 	figure(t, "exact_sums", sums)
 	figure(t, "scatters_completed_by_id", cutShort)
-	catalogue, err := grid.OpenSpace[storefront.Item](ctx, s.grid, "catalogue")
+	catalogue, err := grid.OpenSpace[webshop.Item](ctx, s.grid, "catalogue")
 	must(t, err)
 	right := 0
 	for item, err := range catalogue.Query(ctx, nil) {
@@ -395,7 +395,7 @@ func newBalancer(t *testing.T, firstPort int) *balancer {
 }
 
 // order uses POST, which net/http does not retry by itself.
-func (b *balancer) order(ctx context.Context, v storefront.Visit) (page storefront.Page, err error) {
+func (b *balancer) order(ctx context.Context, v webshop.Visit) (page webshop.Page, err error) {
 	first := b.turn.Add(1)
 	for n := range uint64(members) {
 		if i := (first + n) % members; b.ready[i].Load() {

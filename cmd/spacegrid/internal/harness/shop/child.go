@@ -14,7 +14,7 @@ import (
 	"github.com/shopspring/decimal"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/internal/server/serve"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -62,7 +62,7 @@ func instanceCommand() *cobra.Command {
 	var partner string
 	var panics bool
 	var delay time.Duration
-	u := storefront.New(func(ctx context.Context, item int) (decimal.Decimal, error) {
+	u := webshop.New(func(ctx context.Context, item int) (decimal.Decimal, error) {
 		switch {
 		case panics && item%10 == 0:
 			panic("a seeded bug")
@@ -70,7 +70,7 @@ func instanceCommand() *cobra.Command {
 			return askPartner(ctx, partner)
 		}
 		time.Sleep(delay)
-		return storefront.FlatRate(ctx, item)
+		return webshop.FlatRate(ctx, item)
 	})
 	c := (&serve.Program{Units: []*processingunit.Unit{u}}).Command()
 	c.Flags().StringVar(&partner, "partner", "", "URL of the shipping partner, instead of the stand-in")

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 )
 
@@ -39,8 +39,8 @@ const (
 
 // call is a visit that has ended.
 type call struct {
-	storefront.Visit
-	page       storefront.Page
+	webshop.Visit
+	page       webshop.Page
 	err        error
 	due, ended time.Time
 }
@@ -50,10 +50,10 @@ type call struct {
 func (c *call) unclear() bool { return c.err != nil && !errors.Is(c.err, grid.ErrUnavailable) }
 
 // visitFunc makes one call, and never retries it.
-type visitFunc func(context.Context, storefront.Visit) (storefront.Page, error)
+type visitFunc func(context.Context, webshop.Visit) (webshop.Page, error)
 
-func (r *rig) visit(ctx context.Context, v storefront.Visit) (storefront.Page, error) {
-	return storefront.Browse.Call(ctx, r.visitors, v)
+func (r *rig) visit(ctx context.Context, v webshop.Visit) (webshop.Page, error) {
+	return webshop.Browse.Call(ctx, r.visitors, v)
 }
 
 // load is an open load: calls are due on a schedule, whatever the answers. Latency counts from when a
@@ -74,7 +74,7 @@ func startLoad(ctx context.Context, items, rate, buyEvery int, visit visitFunc) 
 	l.setRate(rate)
 	l.running.Go(func() {
 		for n, due := 0, time.Now(); cli.Sleep(scheduling, time.Until(due)) && scheduling.Err() == nil; n++ {
-			c := call{Visit: storefront.Visit{Item: rand.IntN(items)}, due: due}
+			c := call{Visit: webshop.Visit{Item: rand.IntN(items)}, due: due}
 			if n%buyEvery == 0 {
 				c.Buyer = fmt.Sprint("buyer-", n)
 			}

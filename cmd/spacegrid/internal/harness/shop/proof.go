@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
@@ -20,16 +20,16 @@ const maxViolations = 10
 
 // books is what the grid or a store holds of the shop.
 type books struct {
-	orders map[storefront.Order]bool
+	orders map[webshop.Order]bool
 	visits int
 }
 
 // readBooks reads the books through a function that returns all entries of a space.
 func readBooks(read func(space string) (map[string]workload.StoredEntry, error)) (books, error) {
-	b := books{orders: map[storefront.Order]bool{}}
-	err := eachValue(read, "orders", func(o storefront.Order) { b.orders[o] = true })
+	b := books{orders: map[webshop.Order]bool{}}
+	err := eachValue(read, "orders", func(o webshop.Order) { b.orders[o] = true })
 	if err == nil {
-		err = eachValue(read, "visits", func(c storefront.Counter) { b.visits += c.Count })
+		err = eachValue(read, "visits", func(c webshop.Counter) { b.visits += c.Count })
 	}
 	return b, err
 }

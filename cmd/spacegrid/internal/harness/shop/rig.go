@@ -16,7 +16,7 @@ import (
 
 	"github.com/shopspring/decimal"
 
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
@@ -167,8 +167,8 @@ func (r *rig) instances(ctx context.Context) (int, error) {
 	return signal.Load.Instances, err
 }
 
-func itemOf(id int) storefront.Item {
-	return storefront.Item{ID: id, Name: fmt.Sprint("item ", id), Price: decimal.New(int64(100+id%900), -2)}
+func itemOf(id int) webshop.Item {
+	return webshop.Item{ID: id, Name: fmt.Sprint("item ", id), Price: decimal.New(int64(100+id%900), -2)}
 }
 
 // fill writes the catalogue.

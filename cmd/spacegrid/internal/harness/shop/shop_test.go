@@ -7,34 +7,34 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/spacegrid/spacegrid/examples/shop/storefront"
+	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 )
 
 // The proof finds every way in which the books can contradict what callers were told.
 func TestProofFindsViolations(t *testing.T) {
-	order := func(buyer string, number int) storefront.Order { return storefront.Order{Buyer: buyer, Number: number} }
+	order := func(buyer string, number int) webshop.Order { return webshop.Order{Buyer: buyer, Number: number} }
 	ann := order("ann", 1)
 	calls := []call{
 		{},
-		{Visit: storefront.Visit{Buyer: "ann"}, page: storefront.Page{Order: &ann}},
-		{Visit: storefront.Visit{Buyer: "bob"}, err: errors.New("unknown")},
-		{Visit: storefront.Visit{Buyer: "eve"}, err: grid.ErrUnavailable},
+		{Visit: webshop.Visit{Buyer: "ann"}, page: webshop.Page{Order: &ann}},
+		{Visit: webshop.Visit{Buyer: "bob"}, err: errors.New("unknown")},
+		{Visit: webshop.Visit{Buyer: "eve"}, err: grid.ErrUnavailable},
 	}
 	for _, c := range []struct {
-		orders []storefront.Order
+		orders []webshop.Order
 		visits int
 		want   string
 	}{
-		{[]storefront.Order{ann}, 2, ""},
-		{[]storefront.Order{ann, order("bob", 2)}, 3, ""},
+		{[]webshop.Order{ann}, 2, ""},
+		{[]webshop.Order{ann, order("bob", 2)}, 3, ""},
 		{nil, 2, "is lost"},
-		{[]storefront.Order{ann, order("ann", 2)}, 2, "is doubled"},
-		{[]storefront.Order{ann, order("eve", 2)}, 2, "nothing had happened"},
-		{[]storefront.Order{ann}, 1, "1 visits"},
-		{[]storefront.Order{ann}, 4, "4 visits"},
+		{[]webshop.Order{ann, order("ann", 2)}, 2, "is doubled"},
+		{[]webshop.Order{ann, order("eve", 2)}, 2, "nothing had happened"},
+		{[]webshop.Order{ann}, 1, "1 visits"},
+		{[]webshop.Order{ann}, 4, "4 visits"},
 	} {
-		b := books{map[storefront.Order]bool{}, c.visits}
+		b := books{map[webshop.Order]bool{}, c.visits}
 		for _, o := range c.orders {
 			b.orders[o] = true
 		}
@@ -44,7 +44,7 @@ func TestProofFindsViolations(t *testing.T) {
 		}
 		p.compareStore("same", b)
 		p.compareStore("lagging", books{b.orders, b.visits - 1})
-		p.compareStore("different", books{map[storefront.Order]bool{order("joe", 1): true}, b.visits})
+		p.compareStore("different", books{map[webshop.Order]bool{order("joe", 1): true}, b.visits})
 		if p.Stores != 1 {
 			t.Errorf("%+v: %d stores agree", c, p.Stores)
 		}
