@@ -8,8 +8,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
-// scriptMemoryWait limits one wait of a script for the memory of others.
-const scriptMemoryWait = 10 * time.Second
+// scriptMemoryWait limits one wait of a script for the memory of others. It is well below the timeout of a command,
+// whose error would blame the cluster.
+const scriptMemoryWait = 5 * time.Second
 
 var errScriptMemory = &space.Error{
 	Code: space.CodeFull, Detail: "the member has no memory left for scripts",
