@@ -295,7 +295,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 		t.Add("index "+v.Indexes[i].Name, indexText(&v.Indexes[i]))
 	}
 	for _, f := range v.Fields {
-		t.Add("field "+f.Path, f.Type)
+		t.Add("field "+f.Path, f.TypeName())
 	}
 	v.Views = a.describeMode(ctx, t, d)
 	return a.Show(v, t)

@@ -3,6 +3,7 @@ package form
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -62,6 +63,18 @@ type Index struct {
 type Field struct {
 	Path string `json:"path"`
 	Type string `json:"type,omitempty"` // default any
+	// Precision is the number of digits of a decimal, and Scale how many of them follow the point. A decimal
+	// without a precision has any scale.
+	Precision int `json:"precision,omitempty"`
+	Scale     int `json:"scale,omitempty"`
+}
+
+// TypeName returns the type as commands take it, such as "int" or "decimal(12,2)".
+func (f Field) TypeName() string {
+	if f.Precision == 0 && f.Scale == 0 {
+		return f.Type
+	}
+	return fmt.Sprintf("%s(%d,%d)", f.Type, f.Precision, f.Scale)
 }
 
 // consistencyOf returns the Consistency of a mode. The released schema allows only one value, so an
@@ -91,7 +104,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		out.Indexes = append(out.Indexes, Index{Name: x.Name, Fields: x.Fields, Ordered: x.Ordered})
 	}
 	for _, f := range d.Fields {
-		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.TypeName()})
+		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String(), Precision: int(f.Precision), Scale: int(f.Scale)})
 	}
 	if d.DeadLetter != 0 {
 		out.DeadLetter = g.SpaceName(d.DeadLetter)
@@ -205,7 +218,10 @@ func indexes(list []Index) []space.Index {
 func fields(list []Field) ([]space.Field, error) {
 	var out []space.Field
 	for _, f := range list {
-		field, err := ParseField(f.Path, f.Type)
+		if (f.Precision != 0 || f.Scale != 0) && f.Type != predicate.Decimal.String() {
+			return nil, refuse(`write "type": "decimal", or leave them out`, "field %s has a precision or scale, but the type %q", f.Path, f.Type)
+		}
+		field, err := ParseField(f.Path, f.TypeName())
 		if err != nil {
 			return nil, err
 		}

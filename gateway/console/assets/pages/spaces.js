@@ -52,7 +52,7 @@ function Definition({ view, space }) {
       ['Supports', (x) => (x.ordered ? 'equality, ranges and sorting' : 'equality')],
       ['Built', (x) => html`<${Bar} share=${x.building ?? 1} />${Math.floor((x.building ?? 1) * 100)}%`],
     ]} />`}
-    ${fields && html`<${Table} label="Fields" rows=${fields} id=${(f) => f.path} columns=${[['Field', (f) => f.path], ['Type', (f) => f.type ?? 'any']]} />`}
+    ${fields && html`<${Table} label="Fields" rows=${fields} id=${(f) => f.path} columns=${[['Field', (f) => f.path], ['Type', (f) => (f.precision ? `${f.type}(${f.precision},${f.scale ?? 0})` : f.type ?? 'any')]]} />`}
     <${Same} view=${view} args="space describe ${word(name)}" route="GET /v1/spaces/${name}" />`;
 }
 
