@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -23,6 +24,11 @@ type StreamHandler func(ctx context.Context, kind uint8, body []byte, send func(
 type ServerConfig struct {
 	Handle Handler
 	Stream StreamHandler
+	// Pace, if not nil, is called with the connection's context before a request or stream is started. It may block,
+	// which holds back the frames behind it.
+	Pace func(context.Context)
+	// Context is the parent of the handlers' contexts; nil means context.Background.
+	Context context.Context
 	// MaxConcurrent bounds the requests and streams in progress on one
 	// connection; further ones fail with ErrBusy. 0 means 1024, what a Conn
 	// sends at most.
@@ -50,7 +56,7 @@ func NewServer(cfg ServerConfig) *Server {
 func (s *Server) Serve(nc net.Conn) {
 	ses := &session{cfg: &s.cfg, w: NewWriter(nc, s.cfg.MaxFrame)}
 	ses.mu.running = make(map[uint64]*running)
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(cmp.Or(s.cfg.Context, context.Background()))
 	ses.receive(ctx, nc)
 	cancel()
 	ses.w.Close()
@@ -120,6 +126,9 @@ func (s *session) dispatch(ctx context.Context, f Frame) error {
 
 // run starts the handler of a request on a goroutine of its own, or refuses.
 func (s *session) run(ctx context.Context, f Frame, stream bool) error {
+	if s.cfg.Pace != nil {
+		s.cfg.Pace(ctx)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.running[f.ID] != nil {

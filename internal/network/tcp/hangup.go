@@ -1,0 +1,35 @@
+package tcp
+
+import (
+	"net"
+	"time"
+)
+
+// Hangup describes the close of a connection by its peer. The zero value means that it is open, or that the system
+// does not tell.
+type Hangup struct {
+	At time.Time
+	// Silence is the time from the peer's last data to the close, accurate to a tick of the kernel.
+	Silence time.Duration
+}
+
+// HangupOf asks the kernel whether the peer has closed a connection, or its sending side. It reads nothing and does not
+// block. A connection in memory may answer by a method Hangup.
+func HangupOf(nc net.Conn) Hangup {
+	if known, ok := nc.(interface{ Hangup() Hangup }); ok {
+		return known.Hangup()
+	}
+	socket, ok := socketOf(nc)
+	if !ok {
+		return Hangup{}
+	}
+	return hangupOf(socket)
+}
+
+// After returns when the peer hung up if it had been silent for at least patience by then, and else zero.
+func (h Hangup) After(patience time.Duration) time.Time {
+	if h.Silence < patience {
+		return time.Time{}
+	}
+	return h.At
+}

@@ -1,0 +1,26 @@
+package tcp
+
+import (
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// hangupOf reads TCP_INFO. The last acknowledgement received is that of the segment with the FIN. A reset leaves no
+// time, so it counts as a close just now.
+func hangupOf(socket syscall.RawConn) (h Hangup) {
+	// This fails only if the connection has been closed here.
+	_ = socket.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err != nil || info.State != unix.BPF_TCP_CLOSE_WAIT && info.State != unix.BPF_TCP_CLOSE {
+			return
+		}
+		var age time.Duration
+		if info.State == unix.BPF_TCP_CLOSE_WAIT {
+			age = time.Duration(info.Last_ack_recv) * time.Millisecond
+		}
+		h = Hangup{At: time.Now().Add(-age), Silence: time.Duration(info.Last_data_recv)*time.Millisecond - age}
+	})
+	return h
+}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package tcp
+
+import "syscall"
+
+func hangupOf(syscall.RawConn) Hangup { return Hangup{} }

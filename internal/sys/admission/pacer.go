@@ -1,0 +1,96 @@
+package admission
+
+import (
+	"container/list"
+	"runtime"
+	"sync"
+	"time"
+)
+
+// maxPacedWait is for how long newer requests may overtake one at the pacer.
+const maxPacedWait = 600 * time.Millisecond
+
+// readPacer lets one connection at a time go on with what it has read, once for each round of the scheduler. Even to
+// parse and refuse requests takes processor time, and Go's scheduler has no priorities. So the connections wait here,
+// and the run queue stays short for raft and for admitted requests. The zero value is free.
+type readPacer struct {
+	mu      sync.Mutex
+	busy    bool
+	waiters list.List // of pacedRead, oldest first
+}
+
+type pacedRead struct {
+	turn  chan struct{}
+	since time.Time
+}
+
+// pass blocks until it is the caller's turn. since is when it began to wait, or zero to go first. With newestFirst the
+// turn then goes to the newest waiter, unless the oldest has waited for maxPacedWait.
+func (p *readPacer) pass(since time.Time, newestFirst bool) {
+	var turn chan struct{}
+	p.mu.Lock()
+	if p.busy {
+		turn = make(chan struct{})
+		if element := p.waiters.PushBack(pacedRead{turn, since}); since.IsZero() {
+			p.waiters.MoveToFront(element)
+		}
+	}
+	p.busy = true
+	p.mu.Unlock()
+	if turn != nil {
+		<-turn
+	}
+	runtime.Gosched()
+	p.handOn(newestFirst)
+}
+
+// handOn gives the turn to the next waiter.
+func (p *readPacer) handOn(newestFirst bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := p.waiters.Front()
+	if p.busy = next != nil; !p.busy {
+		return
+	}
+	if newestFirst && time.Since(next.Value.(pacedRead).since) < maxPacedWait {
+		next = p.waiters.Back()
+	}
+	close(p.waiters.Remove(next).(pacedRead).turn)
+}
+
+// PaceRead is called by a connection that has read the start of a request. While the gate limits requests, it blocks
+// until the processors have time for one more. The newest goes first while the gate sheds load. PaceRead reports false
+// if the request must be dropped, because gaveUp has returned when its client did so.
+func (g *Gate) PaceRead(gaveUp func() time.Time) bool {
+	if !g.paces() {
+		return true
+	}
+	began := time.Now()
+	g.pacer.pass(began, g.Shedding())
+	return time.Since(began) < MinPatience || !g.Abandoned(gaveUp)
+}
+
+// PaceLoop is PaceRead for a loop that accepts connections, or reads the requests of many callers. It goes first.
+func (g *Gate) PaceLoop() {
+	if g.paces() {
+		g.pacer.pass(time.Time{}, g.Shedding())
+	}
+}
+
+func (g *Gate) paces() bool { return g != nil && (g.queued.Load() || g.limited.Load()) }
+
+// Abandoned reports whether a request that has not entered the gate is to be dropped, and counts it. That is so if
+// there is a limit, and gaveUp returns when its client has given up.
+func (g *Gate) Abandoned(gaveUp func() time.Time) bool {
+	if g == nil || !g.limited.Load() {
+		return false
+	}
+	at := gaveUp()
+	if at.IsZero() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.countGiveUpLocked(at, time.Now())
+	return true
+}
