@@ -30,6 +30,9 @@ var (
 	// handle, are already waiting for the same entry. The call had no effect; retry it later. It also
 	// matches ErrUnavailable.
 	ErrLineFull = cluster.ErrLineFull
+	// ErrOverloaded means that a member has refused the request because of its load, or of a quota.
+	// The request had no effect; retry it in a second. Such an error also matches ErrUnavailable.
+	ErrOverloaded = cluster.ErrOverloaded
 	// ErrUnknownHandler means that no unit of that name has such a handler.
 	ErrUnknownHandler = cluster.ErrUnknownHandler
 )

@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: "A certificate expires soon, or its new files were rejected"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridOverloaded
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="overloaded"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member refuses requests that it cannot answer in time"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridSinkAway
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="sink-away"}) == 1
         for: 5m

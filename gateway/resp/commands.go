@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
@@ -84,7 +85,10 @@ type Commands struct {
 	scriptsEvicted sync.Once
 	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.
 	scriptTimeout time.Duration
-	scriptMemory  *budget.Pool // nil if the member has no memory limit
+	scriptMemory  *budget.Pool    // nil if the member has no memory limit
+	admission     *admission.Gate // nil if the grid is remote
+	// scans limits the commands that iterate over a whole database. It is not the member's LongWork, which the pages need.
+	scans *admission.LongWork
 	// forwarded caches the scripts that other members have sent here, apart from those that clients can name.
 	forwarded scriptCache
 	// scriptsInPort turns off running scripts on leaders, for tests and benchmarks of the general route.
@@ -163,6 +167,7 @@ func NewCommands(config CommandsConfig) *Commands {
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID(), scriptTimeout: scriptTime}
 	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
+	h.scans = admission.NewLongWork(admission.LongWorkSlots(), pageLease)
 	h.meters = metersOf(config.Grid)
 	h.uptime, h.slowLog = func() time.Duration { return time.Since(h.started) }, slowlog.New()
 	h.initStats()
@@ -171,7 +176,8 @@ func NewCommands(config CommandsConfig) *Commands {
 	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
 	h.transactions = h.grid.Host().PortCounts()
 	if h.grid.Node() != nil {
-		h.scriptMemory = h.grid.Node().Monitor().Limits.Scripts
+		monitor := h.grid.Node().Monitor()
+		h.scriptMemory, h.admission = monitor.Limits.Scripts, monitor.Admission
 		_ = h.grid.Handle(access.PortUnit, "", leaderScripts{h}) // it replaces an earlier port's, and cannot fail on a member
 	}
 	needs, checks := needsByName(), modeChecks()
@@ -227,13 +233,18 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	if cs.ctx = ctx; h.gate != nil {
 		cs.bindUser(ctx)
 	}
+	began := h.uptime()
+	if cs.timedFrom = began; cs.admit(commands, began) {
+		cs.timedFrom = h.uptime()
+	}
 	cs.acquireBuffer()
 	cs.labels.events = h.feed.events().on()
-	began := h.uptime()
-	cs.timedFrom = began
-	defer func() { cs.counts.end(&h.meters, cs.timedFrom-began) }()
+	defer func() {
+		cs.leave(cs.timedFrom - began)
+		cs.counts.end(&h.meters, cs.timedFrom-began)
+	}()
 	for i, apartUntil := 0, 0; i < len(commands); {
-		if i >= apartUntil && mayBeginTxn(commands[i]) {
+		if i >= apartUntil && mayBeginTxn(commands[i]) && cs.admission.refusal == "" {
 			answered, apart := cs.shareCommit(commands[i:])
 			i, apartUntil = i+answered, i+apart
 			continue
@@ -257,6 +268,7 @@ func (h *Commands) Closed(s *Session) {
 		cs.endSubscriptions()
 		cs.endTracking()
 		cs.login.end()
+		cs.admission.end()
 	}
 	s.State = nil
 }

@@ -75,8 +75,9 @@ type connState struct {
 	standalone string
 	keys       [][]byte // scratch
 
-	counts pipelineCounts
-	login  loginState
+	counts    pipelineCounts
+	login     loginState
+	admission admissionState
 	// timedFrom is the port's uptime at the start of the timed batch, and blockedFor how long that has been blocked.
 	timedFrom, blockedFor time.Duration
 	// lastSpec is the latest command, or nil if it was unknown.
@@ -226,6 +227,9 @@ func (cs *connState) dispatch(c Command) {
 		return
 	}
 	if cs.inSubscriberMode() && cs.refusedInSubscriberMode(spec) {
+		return
+	}
+	if cs.admission.refusal != "" && cs.shed(spec) {
 		return
 	}
 	if cs.tracking != nil {

@@ -89,7 +89,7 @@ var resultWords = map[string]string{
 
 func resultWord(reply string) string {
 	word, rest, _ := strings.Cut(reply, " ")
-	if strings.HasPrefix(rest, grid.ErrHeldBack.Error()) {
+	if reply == textOverloaded || reply == textOverQuota || strings.HasPrefix(rest, grid.ErrHeldBack.Error()) {
 		return meter.Full
 	}
 	if result, ok := resultWords[word]; ok {

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // Error replies that clients match on.
@@ -35,6 +36,10 @@ func errorText(err error) string {
 	switch {
 	case errors.Is(err, grid.ErrIndeterminate):
 		return textIndeterminate
+	case errors.Is(err, admission.ErrQuota):
+		return textOverQuota
+	case errors.Is(err, admission.ErrRefused):
+		return textOverloaded
 	case errors.Is(err, grid.ErrLogin):
 		return "NOAUTH " + err.Error()
 	case errors.Is(err, grid.ErrDenied):

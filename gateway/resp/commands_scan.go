@@ -4,9 +4,11 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // SCAN, KEYS and DBSIZE: commands that cover a whole database.
@@ -41,6 +43,8 @@ const (
 	scanMaxCount = 10_000
 	// wholePage is the page size for commands that iterate over a whole database.
 	wholePage = 1000
+	// pageLease is for how long the read of one such page keeps other iterations waiting.
+	pageLease = 100 * time.Millisecond
 )
 
 func scanActions() map[string]commandAction {
@@ -204,7 +208,7 @@ func (cs *connState) size(db int) (int64, error) {
 	return cs.countKeys(id)
 }
 
-// each calls visit for the entries of a database.
+// each calls visit for the entries of a database. It is long work, and ends if the client has given up.
 func (cs *connState) each(db int, visit func(*grid.Entry)) error {
 	id, err := cs.spaceOf(db)
 	switch {
@@ -213,10 +217,15 @@ func (cs *connState) each(db int, visit func(*grid.Entry)) error {
 	case err != nil:
 		return err
 	}
+	var slice admission.Slice
+	defer slice.End()
 	from := grid.Bookmark{}
 	for done := false; !done; {
 		var entries []grid.Entry
-		var err error
+		err := cs.commands.scans.Begin(cs.ctx, &slice)
+		if err != nil || !cs.gaveUp().IsZero() {
+			return errors.Join(grid.ErrUnavailable, err)
+		}
 		if entries, from, done, err = cs.page(id, from, wholePage); err != nil {
 			return err
 		}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
@@ -36,6 +38,7 @@ var (
 // build, so runners are pooled. Scripts cannot change the library, so nothing passes from run to run.
 type scriptRunner struct {
 	globals *lua.Table
+	yield   func() error // takeSlice, bound once
 	scriptRun
 }
 
@@ -45,6 +48,7 @@ type scriptRun struct {
 	readOnly bool
 	started  time.Time
 	memory   budget.Reservation
+	slice    admission.Slice
 	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
 	replies txnReplies
 	writer  *Writer
@@ -52,7 +56,7 @@ type scriptRun struct {
 
 var scriptRunners = sync.Pool{New: func() any {
 	r := &scriptRunner{}
-	r.globals = lua.NewRecord("redis", r.library())
+	r.globals, r.yield = lua.NewRecord("redis", r.library()), r.takeSlice
 	return r
 }}
 
@@ -95,7 +99,19 @@ func (r *scriptRunner) run(s *script, config lua.Config) error {
 		r.memory, config.Reserve = pool.Reserve(), r.reserve
 		defer r.memory.Release()
 	}
+	config.Yield = r.yield
+	defer r.slice.End()
 	return s.program.Run(config, r.reply)
+}
+
+// takeSlice makes the rest of a script long work. Waiting for a time slice does not count as its time.
+func (r *scriptRunner) takeSlice() error {
+	began := time.Now()
+	if err := r.cs.commands.admission.LongWork().Begin(r.cs.ctx, &r.slice); err != nil {
+		return fmt.Errorf("%w: %w", grid.ErrUnavailable, err)
+	}
+	r.cs.overlay.waited += time.Since(began)
+	return nil
 }
 
 func listOf(args [][]byte) *lua.Table {

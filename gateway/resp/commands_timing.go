@@ -94,8 +94,9 @@ func largest(commands []Command) (found Command) {
 	return found
 }
 
-// waiting is [Session.Waiting] for a command of the port. The wait does not count as the time of the command.
+// waiting is [Session.Waiting] for a command of the port. The wait does not count as the time of the command, and holds no slot.
 func (cs *connState) waiting() (context.Context, func()) {
+	cs.admission.ticket.Release()
 	began := cs.commands.uptime()
 	ctx, done := cs.session.Waiting(cs.ctx)
 	return ctx, func() {

@@ -111,6 +111,7 @@ func (c *conn) batch(ctx context.Context) error {
 	}
 	s := c.session
 	wasAuthenticated := s.authenticated
+	s.partial = c.reader.Partial()
 	c.pushes.hold()
 	s.Out.Begin()
 	c.server.config.Handler.Serve(ctx, s, commands)

@@ -97,11 +97,12 @@ type Server struct {
 
 	mu struct {
 		sync.Mutex
-		lastID    uint64
-		closed    bool // no more connections
-		listeners map[net.Listener]struct{}
-		conns     map[uint64]*trackedConn
-		perAddr   map[netip.Addr]int
+		lastID     uint64
+		lastPolled time.Time // by dropAbandoned
+		closed     bool      // no more connections
+		listeners  map[net.Listener]struct{}
+		conns      map[uint64]*trackedConn
+		perAddr    map[netip.Addr]int
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,6 +25,11 @@ type Session struct {
 	limits        Limits
 	authenticated bool
 	closing       bool
+	net           net.Conn // only for tcp.HangupOf; nil in a forwarded script
+	partial       bool     // the start of another command has come with the batch
+
+	// droppable says that commands are running which may be ended if the client has given up. Other goroutines read it.
+	droppable atomic.Bool
 
 	mu     sync.Mutex // guards writes to client, and reads by other goroutines
 	client Client
@@ -59,6 +65,7 @@ func (c *Client) subscribed() bool { return c.topics != topicCounts{} }
 func newSession(id uint64, c net.Conn, out *Writer, limits Limits, now time.Time) *Session {
 	return &Session{
 		Out:    out,
+		net:    c,
 		limits: limits,
 		client: Client{ID: id, Remote: c.RemoteAddr(), Local: c.LocalAddr(), Since: now, Proto: 2},
 	}

@@ -57,6 +57,8 @@ var (
 	codeDraining      = Code{"E4003", "DRAINING", http.StatusServiceUnavailable, true, "This member is about to stop.", "Use another member."}
 	codeInternal      = Code{"E4004", "INTERNAL", http.StatusInternalServerError, false, "The member has failed in a way that it has no name for.", "Its log says more."}
 	codePending       = Code{"E4005", "PENDING", http.StatusGatewayTimeout, false, "The write is pending: this member has it, but it was not committed in time.", "Do not repeat it. It is committed when the member reaches a quorum again."}
+	codeOverloaded    = Code{"E4006", "OVERLOADED", http.StatusServiceUnavailable, true, "The member gets more requests than it can answer in time. This one had no effect.", "Repeat it after the time in Retry-After."}
+	codeOverQuota     = Code{"E4007", "OVER_QUOTA", http.StatusTooManyRequests, true, "The client sends more than its quota allows. The request had no effect.", "Slow down, and repeat it after the time in Retry-After."}
 	codeProfiling     = Code{"E4020", "PROFILING", http.StatusConflict, true, "Another profile is being sampled in this process. None was taken.", "Try again when it has ended."}
 	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "Deploy the unit on every member."}
 	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request. A method then has no effect; a service keeps what it did before.", ""}
@@ -73,7 +75,7 @@ func Codes() []Code {
 		codeLockHeld,
 		codeMissed,
 		codeSubsLimit, codeNoSub,
-		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending,
+		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending, codeOverloaded, codeOverQuota,
 		codeProfiling,
 		codeNoHandler, codeRefused,
 	}

@@ -76,6 +76,7 @@ func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*promet
 	if s, err := m.Sample(ctx); err == nil {
 		collectSample(s, gauge)
 		out <- prometheus.MustNewConstMetric(descRefused, prometheus.CounterValue, float64(s.Limits.Refused))
+		collectAdmission(s.Admission, out)
 		collectReaders(s.Readers, out)
 		collectOperations(s, out)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // Problem is an error as clients see it: an RFC 9457 problem document, with extra members that let
@@ -91,6 +92,10 @@ func problemOf(err error) *Problem {
 		return p
 	case errors.Is(err, grid.ErrIndeterminate):
 		return problem(codeIndeterminate, detail(err))
+	case errors.Is(err, admission.ErrQuota):
+		return problem(codeOverQuota, "")
+	case errors.Is(err, admission.ErrRefused):
+		return problem(codeOverloaded, "")
 	case errors.Is(err, grid.ErrLogin):
 		return problem(codeLogin, detail(err))
 	case errors.Is(err, grid.ErrDenied):

@@ -191,7 +191,7 @@ func (s *Server) run(rt route, w http.ResponseWriter, r *http.Request) {
 		err = checkBody(w, r)
 	}
 	if err == nil {
-		err = s.serveRoute(&rt, w, r)
+		err = s.serveAdmitted(&rt, w, r, began)
 		s.audit(&rt, r, err)
 	}
 	result := resultOK

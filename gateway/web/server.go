@@ -147,6 +147,7 @@ func (s *Server) Serve(l net.Listener) error {
 		MaxHeaderBytes:    s.limits.HeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		ConnState:         s.count,
+		ConnContext:       withConn,
 	}
 	s.mu.Lock()
 	if s.mu.closed {

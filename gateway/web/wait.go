@@ -18,7 +18,9 @@ func (s *Server) waitContext(w http.ResponseWriter, r *http.Request, waitMS int)
 	if waitMS < 0 || waitMS > most {
 		return 0, nil, nil, invalid(fmt.Sprintf("wait_ms is 0 to %d", most), "ask again for more")
 	}
-	wait = time.Duration(waitMS) * time.Millisecond
+	if wait = time.Duration(waitMS) * time.Millisecond; wait > 0 {
+		releaseTicket(r.Context())
+	}
 	ctx, cancel := s.withTimeout(r.Context(), wait+s.limits.RequestTimeout)
 	stop := context.AfterFunc(s.leaving, func() {
 		if wait > 0 {

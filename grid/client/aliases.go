@@ -77,6 +77,7 @@ var (
 	ErrSpaceConflict  = control.ErrSpaceConflict // the space exists with another definition
 	ErrUnknownHandler = rpc.ErrUnknownHandler    // no unit of that name has such a handler
 	ErrLineFull       = rpc.ErrLineFull          // too many calls are queued for the key; retry later
+	ErrOverloaded     = rpc.ErrOverloaded        // a member has refused the request without effect; retry in a second
 	ErrUnavailable    = rpc.ErrUnavailable       // no member served the request in time; it had no effect
 	ErrIndeterminate  = rpc.ErrIndeterminate     // the request may or may not have taken effect
 	ErrClosed         = rpc.ErrRouterClosed      // the Grid was closed, or its cluster was replaced

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 const (
@@ -96,11 +97,18 @@ func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregat
 	var wg sync.WaitGroup
 	for w := range workers {
 		wg.Go(func() {
+			var slice admission.Slice
+			defer slice.End()
 			mine, err := aggregate.New(q.Spec)
 			for err == nil {
 				id, ok := turn.next()
 				if !ok {
 					break
+				}
+				if turn.scan.Load() || time.Since(turn.begun) >= longSearchTime {
+					if err = beginLong(ctx, h.n.monitor.Admission.LongWork(), &slice); err != nil {
+						break
+					}
 				}
 				var part *aggregate.Partial
 				if part, err = h.aggregatePartition(ctx, l, q, &turn, id); err == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -135,12 +136,12 @@ func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submissio
 	}
 	room := stampBuffers.Get().(*[]byte)
 	buf := slices.Grow((*room)[:0], size)
-	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{})}
 	now := time.Now()
+	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{}), submitted: now}
 	for i := range subs {
 		at := len(buf)
 		buf = l.appendStamped(buf, &subs[i], now)
-		h.group.Submit(buf[at:len(buf):len(buf)], func(reply []byte, err error) {
+		h.group.SubmitFor(w, buf[at:len(buf):len(buf)], func(reply []byte, err error) {
 			err = h.translate(err)
 			if err == nil && len(reply) == 0 {
 				err = &NotLeaderError{Group: h.id} // the partition is not here
@@ -183,7 +184,13 @@ type outcomeCollector struct {
 	outs []Outcome
 	left int
 	done chan struct{}
+
+	submitted time.Time
+	gaveUp    atomic.Bool
 }
+
+// GaveUp implements replica.Caller. It holds for all commands from one moment on, so none overtakes a dropped one.
+func (w *outcomeCollector) GaveUp() bool { return w.gaveUp.Load() }
 
 func (w *outcomeCollector) finish(i int, out Outcome) {
 	w.mu.Lock()
@@ -202,6 +209,8 @@ func (w *outcomeCollector) wait(ctx context.Context) []Outcome {
 		return w.outs
 	case <-ctx.Done():
 	}
+	// A caller that leaves sooner has not wanted the answer, and may still expect the effect.
+	w.gaveUp.Store(time.Since(w.submitted) >= admission.MinPatience)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	outs := append([]Outcome(nil), w.outs...)

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -32,6 +33,8 @@ type groupReplica struct {
 	mover    partitionMover
 	archiver archiver
 	verifier replicaVerifier
+	// largeRequests limits the large requests that wait for the log.
+	largeRequests *admission.LongWork
 	// suspectStores are the partitions whose copy in this member's store must be replaced completely,
 	// because it could not be read or was fed by a diverged replica.
 	suspectStores sync.Map  // keyed by space.PartitionID
@@ -64,6 +67,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		},
 		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
+		largeRequests: admission.NewLongWork(maxLargeRequests, largeRequestLease),
 	}
 	h.ctx, h.cancel = context.WithCancel(n.ctx)
 	h.hotKeys = newHotKeyScheduler(h)
@@ -95,6 +99,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.quarantine,
 		OnCommit:         n.monitor.Commits.Observe,
+		OnBacklog:        n.monitor.Admission.ReportLogDelay,
 		OnUnread:         h.fsm.halt,
 		OnTail:           h.tail,
 		OnTailLost:       n.failStop,

@@ -13,7 +13,7 @@ import (
 // router.followerCalls. It returns rpc.ErrLeaderOnly if the call has had no effect, and must go to the leader.
 func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invocation) ([]byte, error) {
 	if _, _, err := n.leading(g); err == nil {
-		return n.Invoke(ctx, g, *call)
+		return n.invokeOnLeader(ctx, g, call)
 	}
 	h := n.replicaOf(g)
 	handlers, _ := n.cfg.Handlers.(acrossInvoker)

@@ -38,7 +38,12 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 	if err != nil {
 		return Matched{}, err
 	}
+	pacer := newSearchPacer(h.n.monitor.Admission, q)
+	defer pacer.slice.End()
 	for _, id := range q.Partitions {
+		if err := pacer.step(ctx); err != nil {
+			return Matched{}, err
+		}
 		code, gone := space.OK, false
 		err := h.group.Inspect(ctx, func() {
 			switch p := h.fsm.partition(id); {

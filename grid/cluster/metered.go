@@ -58,7 +58,7 @@ type meteredService struct {
 }
 
 func newMeteredService(n *localNode) *meteredService {
-	c := &meteredService{Service: &n.front, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
+	c := &meteredService{Service: &admittedService{&n.front, n.monitor.Admission}, n: n, commands: sync.Pool{New: func() any { return new(space.Command) }}}
 	for code := range c.ops {
 		c.ops[code] = n.monitor.Requests.Op(meter.Member, opWord(space.OpCode(code)))
 	}
@@ -173,14 +173,19 @@ func (c *meteredService) Usher(ctx context.Context, g GroupID, call *Invocation,
 	if err != nil {
 		return false
 	}
-	if !c.counts(ctx) {
-		return h.enqueueCall(ctx, l, call, answer)
+	a, err := enterCall(ctx, c.n.monitor.Admission, call, true)
+	if err != nil {
+		return false // sent alone, it can wait
 	}
-	began := time.Now()
-	return h.enqueueCall(ctx, l, call, func(out Outcome) {
-		c.one(ctx, "invoke", began, space.OK, out.Err)
+	queued := h.enqueueCall(ctx, l, call, func(out Outcome) {
+		a.leave(ctx)
+		c.one(ctx, "invoke", a.began, space.OK, out.Err)
 		answer(out)
 	})
+	if !queued {
+		a.ticket.Release()
+	}
+	return queued
 }
 
 // Control counts a change of spaces, sinks or members.

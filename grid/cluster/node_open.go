@@ -23,6 +23,7 @@ func (n *localNode) serve() {
 	n.opened.Store(true)
 	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views, Dispatch: n.dispatch.Answer}
 	s.Channels, s.Notices = n.bus, commitNotices{n}
+	n.security.admission = n.monitor.Admission
 	n.mux.Handle(wire.PurposeWorker, n.dispatch.serveWorker)
 	n.mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 const (
@@ -97,6 +98,13 @@ func (n *localNode) Submit(ctx context.Context, g GroupID, subs []Submission) []
 			outs[i].Err = err
 		}
 		return outs
+	}
+	if isLarge(subs) {
+		var slice admission.Slice
+		if err := beginLong(ctx, h.largeRequests, &slice); err != nil {
+			return slices.Repeat([]Outcome{{Err: err}}, len(subs))
+		}
+		defer slice.End()
 	}
 	var c space.Command
 	good := make([]Submission, 0, len(subs))
@@ -495,8 +503,12 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 		return h.matchSorted(ctx, l, &q)
 	}
 	m := Matched{Next: q.From}
-	room := maxFoundBytes
+	room, pacer := maxFoundBytes, newSearchPacer(n.monitor.Admission, &q)
+	defer pacer.slice.End()
 	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, rpc.MaxMatched) && room > 0; i++ {
+		if err := pacer.step(ctx); err != nil {
+			return Matched{}, err
+		}
 		had := len(m.Entries)
 		more, err := h.match(ctx, l, &q, q.Partitions[i], room, &m)
 		if err != nil {
@@ -510,6 +522,7 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 		}
 		m.Done, m.Next = i+1, 0
 	}
+	pacer.slice.End()
 	if err := h.confirm(ctx, l); err != nil {
 		return Matched{}, err
 	}
@@ -565,9 +578,18 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 }
 
 func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+	a, err := enterCall(ctx, n.monitor.Admission, &call, false)
+	if err != nil {
+		return nil, err
+	}
+	defer a.leave(ctx)
 	if g&rpc.OnFollower != 0 {
 		return n.invokeOnFollower(ctx, g&^rpc.OnFollower, &call)
 	}
+	return n.invokeOnLeader(ctx, g, &call)
+}
+
+func (n *localNode) invokeOnLeader(ctx context.Context, g GroupID, call *Invocation) ([]byte, error) {
 	h, l, err := n.leading(g)
 	if err != nil {
 		return nil, err
@@ -580,9 +602,9 @@ func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]b
 		return nil, ErrUnknownHandler
 	}
 	if len(call.Scatter) > 0 {
-		return h.scatter(ctx, l, &call)
+		return h.scatter(ctx, l, call)
 	}
-	return h.invoke(ctx, l, p, &call)
+	return h.invoke(ctx, l, p, call)
 }
 
 func (n *localNode) Refresh(ctx context.Context) error { return n.refresh(ctx) }

@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // Security configures a member of a secured grid: members use mutual TLS, gossip is encrypted, and
@@ -54,6 +55,7 @@ const lingerTime = 10 * time.Second
 // memberSecurity owns a member's certificates, authentication, authorization and admin socket. In
 // an open grid, gate, guard and admin are nil.
 type memberSecurity struct {
+	admission *admission.Gate // set before requests are served
 	*nodeEnv
 
 	identity *memberIdentity
@@ -129,8 +131,20 @@ func (ms *memberSecurity) openGuard(r *Router, wg *sync.WaitGroup) (err error) {
 	return nil
 }
 
-func answerOn(nc net.Conn, s *rpc.Server) {
-	wire.NewServer(wire.ServerConfig{Handle: s.Call, Stream: s.Stream, MaxFrame: rpc.MaxRequestBytes}).Serve(nc)
+func (ms *memberSecurity) answerOn(nc net.Conn, s *rpc.Server) {
+	client := &portClient{name: admission.Host(fmt.Sprint(nc.RemoteAddr()))}
+	if peer, secured := nc.(*wire.Peer); secured {
+		if who, ok := peer.Client.(*access.Who); ok {
+			client = &portClient{name: who.User(), user: true}
+		}
+	}
+	ctx := withPortClient(context.Background(), client)
+	pace := func(ctx context.Context) {
+		if _, relayed := clientOf(ctx); !relayed {
+			ms.admission.PaceLoop()
+		}
+	}
+	wire.NewServer(wire.ServerConfig{Handle: s.Call, Stream: s.Stream, Context: ctx, Pace: pace, MaxFrame: rpc.MaxRequestBytes}).Serve(nc)
 }
 
 // serveRequests returns the connection handler. In a secured grid only members reach s directly,
@@ -138,14 +152,14 @@ func answerOn(nc net.Conn, s *rpc.Server) {
 func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 	return func(nc net.Conn) {
 		if ms.cfg.Security == nil || nc.(*wire.Peer).Member != "" {
-			answerOn(nc, s)
+			ms.answerOn(nc, s)
 			return
 		}
 		who := nc.(*wire.Peer).Client.(*access.Who)
 		login, stop := who.While(context.Background(), who.Ended)
 		defer stop()
 		defer context.AfterFunc(login, func() { _ = nc.SetReadDeadline(time.Now().Add(lingerTime)) })()
-		answerOn(nc, dispatchAs(who, ms.guard.Server(who, s.Service, s.Views), s))
+		ms.answerOn(nc, dispatchAs(who, ms.guard.Server(who, s.Service, s.Views), s))
 	}
 }
 
@@ -184,7 +198,7 @@ func (ms *memberSecurity) serveOperator(nc net.Conn, s *rpc.Server) {
 		})
 	}
 	who := ms.gate.Operator()
-	answerOn(nc, dispatchAs(who, ms.guard.Server(who, svc, views), s)) // any member will do for services
+	ms.answerOn(nc, dispatchAs(who, ms.guard.Server(who, svc, views), s)) // any member will do for services
 }
 
 // checkSecured stops a member that has no security configuration if s belongs to a secured grid.

@@ -106,6 +106,9 @@ type GroupConfig struct {
 	// OnCommit receives the latency of each entry that this replica proposes, until it is committed
 	// and applied. It must not block, and may be nil.
 	OnCommit func(time.Duration)
+	// OnBacklog is called when queued commands do not fit into an entry, with the time for which the first of them has
+	// waited. It must not block, and may be nil.
+	OnBacklog func(time.Duration)
 	// Logger receives one line for each state change; nil discards them.
 	Logger *slog.Logger
 }

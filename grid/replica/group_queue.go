@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,15 +18,25 @@ const (
 	maxWaitingBytes = 64 << 20
 )
 
+// Caller is who waits for the outcome of a command.
+type Caller interface {
+	// GaveUp reports whether the command is no longer wanted. It must not block.
+	GaveUp() bool
+}
+
 // queuedCommand is a command waiting to be put into a log entry.
 type queuedCommand struct {
 	command []byte
 	done    func(reply []byte, err error)
+	caller  Caller // nil if the command must not be dropped
+	since   time.Time
+	dropped bool // set by take
 }
 
 // proposalQueue is the bounded FIFO queue of a group's submitted commands.
 type proposalQueue struct {
-	wake chan struct{} // one slot; signaled whenever there may be work
+	wake      chan struct{}       // one slot; signaled whenever there may be work
+	onBacklog func(time.Duration) // GroupConfig.OnBacklog
 
 	mu struct {
 		sync.Mutex
@@ -67,7 +78,8 @@ func (q *proposalQueue) nudge() {
 
 // take waits for commands and moves the next batch into batch, overwriting it. The batch respects
 // the limits commands and bytes, but has at least one command unless the queue was nudged. take
-// returns nil once the queue is closed.
+// returns nil once the queue is closed. Commands whose callers have left are marked as dropped, and
+// do not count.
 //
 // It yields the processor first, so that runnable callers can join the batch. Completing an entry
 // wakes all of its callers together. Without the yield, the first to submit again would get an
@@ -84,13 +96,19 @@ func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queue
 	}
 	q.mu.nudged = false
 	items := q.mu.items[q.mu.head:]
-	n, size := 0, 0
-	for ; n < min(len(items), commands); n++ {
-		command := items[n].command
-		if size += entrySize(command); n > 0 && size > bytes {
-			break
+	n, kept, size := 0, 0, 0
+	for ; n < len(items) && kept < commands; n++ {
+		w := &items[n]
+		if w.dropped = w.caller != nil && w.caller.GaveUp(); !w.dropped {
+			if size += entrySize(w.command); kept > 0 && size > bytes {
+				break
+			}
+			kept++
 		}
-		q.mu.bytes -= len(command)
+		q.mu.bytes -= len(w.command)
+	}
+	if n < len(items) && q.onBacklog != nil {
+		q.onBacklog(time.Since(items[n].since))
 	}
 	batch = append(batch[:0], items[:n]...)
 	q.dropLocked(n)
@@ -152,12 +170,22 @@ func (q *proposalQueue) close() {
 // goroutine of the group calls it, in submission order, which is also the order in which commands
 // are applied. The group retains command until then. The callback owns reply.
 func (g *Group) Submit(command []byte, done func(reply []byte, err error)) {
+	g.submit(queuedCommand{command: command, done: done})
+}
+
+// SubmitFor is like Submit, but drops the command if its caller has given up before it is put into an
+// entry. done then gets ErrOverloaded, possibly before the outcomes of earlier commands.
+func (g *Group) SubmitFor(caller Caller, command []byte, done func(reply []byte, err error)) {
+	g.submit(queuedCommand{command: command, done: done, caller: caller})
+}
+
+func (g *Group) submit(w queuedCommand) {
 	err := ErrCommandTooLarge
-	if len(command) <= MaxCommandBytes {
-		err = g.queue.put(queuedCommand{command, done})
+	if w.since = time.Now(); len(w.command) <= MaxCommandBytes {
+		err = g.queue.put(w)
 	}
 	if err != nil {
-		done(nil, err)
+		w.done(nil, err)
 	}
 }
 
@@ -186,12 +214,19 @@ func (g *Group) propose() {
 	batch := []queuedCommand{}
 	var p entryCompressor
 	var f inflightTail
+	g.queue.onBacklog = g.cfg.OnBacklog
 	for {
 		commands, bytes := p.limits()
 		batch = g.queue.take(batch, commands, bytes)
 		if batch == nil {
 			break
 		}
+		batch = slices.DeleteFunc(batch, func(w queuedCommand) bool {
+			if w.dropped {
+				w.done(nil, ErrOverloaded)
+			}
+			return w.dropped
+		})
 		replies, err := g.proposeNext(&f, batch, &p)
 		for i, w := range batch {
 			if err != nil {

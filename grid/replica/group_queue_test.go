@@ -2,7 +2,9 @@ package replica
 
 import (
 	"runtime"
+	"slices"
 	"testing"
+	"time"
 )
 
 // A caller that is runnable when a batch is taken gets its command into that batch.
@@ -27,5 +29,27 @@ func TestThoseWhoAreReadyShareAnEntry(t *testing.T) {
 	}
 	if shared < 4 {
 		t.Errorf("of 4 commands that were ready, an entry has at most %d", shared)
+	}
+}
+
+type callerState bool
+
+func (gaveUp callerState) GaveUp() bool { return bool(gaveUp) }
+
+// Commands whose callers have given up are dropped and take no room in an entry, and a backlog is reported.
+func TestQueueDropsAbandonedCommands(t *testing.T) {
+	q, backlogs := newProposalQueue(), 0
+	q.onBacklog = func(time.Duration) { backlogs++ }
+	for _, caller := range []Caller{callerState(true), nil, callerState(true), callerState(false), nil} {
+		if err := q.put(queuedCommand{command: []byte("x"), caller: caller}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var dropped []bool
+	for _, w := range q.take(nil, 2, 1000) {
+		dropped = append(dropped, w.dropped)
+	}
+	if rest := q.take(nil, 2, 1000); !slices.Equal(dropped, []bool{true, false, true, false}) || len(rest) != 1 || backlogs != 1 || q.mu.bytes != 0 {
+		t.Errorf("dropped %v, then %d commands; %d backlogs", dropped, len(rest), backlogs)
 	}
 }

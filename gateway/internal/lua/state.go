@@ -14,6 +14,8 @@ const (
 	tableBytes   = 80
 	closureBytes = 64
 	stringBytes  = 16 // besides its content
+	// yieldSteps is the number of steps between two calls of Config.Yield.
+	yieldSteps = 100_000
 	// reserveBytes is how much a run may allocate before it calls Config.Reserve, and the least that it asks for.
 	reserveBytes = 128 << 10
 	// bytesPerStep is how many bytes can be compared, hashed or searched in one step.
@@ -54,6 +56,9 @@ type Config struct {
 	// Reserve is called before the run allocates so many more bytes, in steps. It may block. An error aborts the run.
 	// If it is nil, only Limits apply.
 	Reserve func(bytes int) error
+	// Yield is called about once for each millisecond of steps, so that a long run can let others go first. It may
+	// block. An error aborts the run. It may be nil.
+	Yield func() error
 }
 
 // Error is an error that a script has raised and not caught.
@@ -80,6 +85,8 @@ type State struct {
 
 	reserve    func(bytes int) error
 	unreserved int // of Limits.Bytes, what is not in left yet
+	yield      func() error
+	laterSteps int // of Limits.Steps, what is not in left yet
 }
 
 // position is a place in a source. The zero value stands for Go code.
@@ -121,6 +128,9 @@ func (p *Program) Run(c Config, use func(*State, Value)) (err error) {
 	if s.reserve = c.Reserve; s.reserve != nil && c.Bytes > reserveBytes {
 		s.left.Bytes, s.unreserved = reserveBytes, c.Bytes-reserveBytes
 	}
+	if s.yield = c.Yield; s.yield != nil && c.Steps > yieldSteps {
+		s.left.Steps, s.laterSteps = yieldSteps, c.Steps-yieldSteps
+	}
 	s.seed(c.Seed)
 	defer func() {
 		if s.aborted != nil {
@@ -161,8 +171,20 @@ func (s *State) Abort(err error) {
 // Step charges n steps, and aborts the run if it has none left.
 func (s *State) Step(n int) {
 	if s.left.Steps -= n; s.left.Steps < 0 {
+		s.moreSteps()
+	}
+}
+
+// moreSteps yields and covers the steps that the run has overdrawn, or aborts it.
+func (s *State) moreSteps() {
+	if -s.left.Steps > s.laterSteps {
 		s.Abort(ErrSteps)
 	}
+	if err := s.yield(); err != nil {
+		s.Abort(err)
+	}
+	steps := min(yieldSteps-s.left.Steps, s.laterSteps)
+	s.left.Steps, s.laterSteps = s.left.Steps+steps, s.laterSteps-steps
 }
 
 // Allocate charges n bytes, and aborts the run if that exceeds its limit.

@@ -42,11 +42,18 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	if len(key) > space.MaxKeyBytes || len(body) > space.MaxValueBytes {
 		return space.Reply{}, &space.Error{Code: space.CodeTooLarge, Detail: "key or request of an invocation", Hint: "send less at once"}
 	}
+	ticket, began, err := r.admitCall(ctx)
+	if err != nil {
+		return space.Reply{}, err
+	}
 	x := pendingInvocation{
 		Invocation: rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session},
 		group:      table[p], call: Call{Partition: p},
 	}
-	defer r.release(&x.call)
+	defer func() {
+		r.release(&x.call)
+		endCall(ctx, &ticket, began, x.call.Err)
+	}()
 	if span := r.startSpan(ctx, &x.Invocation); span != nil {
 		defer func() { tracing.End(span, x.call.errorType()) }()
 	}

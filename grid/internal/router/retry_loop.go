@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -182,10 +183,13 @@ func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 
 // retry updates the cached leader from a failed attempt, and then waits until a leader is found or
 // the backoff has passed. It returns false if the request's context has ended, the router is
-// closed, or access was refused.
+// closed, access was refused, or the member has shed the request and the budget for retries is used up.
 func (t *retryLoop) retry(err error) bool {
 	t.reason = err
 	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) {
+		return false
+	}
+	if errors.Is(err, admission.ErrRefused) && !t.r.shedRetries.take() {
 		return false
 	}
 	t.tried++

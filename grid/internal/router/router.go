@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -79,6 +80,10 @@ type Router struct {
 	searches  leaderSearches
 	refresher tableRefresher
 	closed    atomic.Bool
+	// shedRetries limits the retries of requests that a member has shed.
+	shedRetries retryBudget
+	// callGate limits a remote client's calls of handlers once they fail for overload. It is nil in a member.
+	callGate *admission.Gate
 
 	writeBatchers [control.GroupLimit + 1]requestBatcher
 	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
@@ -120,6 +125,9 @@ func NewRouter(cfg RouterConfig) *Router {
 	}
 	for r.mu.session == 0 {
 		r.mu.session = space.SessionID(rand.Uint64())
+	}
+	if cfg.Local == nil {
+		r.callGate = admission.NewClientGate()
 	}
 	return r
 }
@@ -446,7 +454,9 @@ func (c *Call) fail(reason error) {
 		c.Err = rpc.Indeterminate(reason)
 		return
 	}
-	c.Err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
+	if c.Err = reason; !errors.Is(reason, admission.ErrRefused) { // that matches ErrUnavailable, and has better advice
+		c.Err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
+	}
 }
 
 // begin assigns identities to the calls that lack one, for as many calls as fit into one request.

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // ErrUnavailable is returned when no member could accept a request in time. The request had no
@@ -180,6 +181,8 @@ func ToWire(err error) *wire.Error {
 		return crossing
 	case errors.Is(err, ErrLineFull):
 		return &wire.Error{Code: errOverloaded, Message: queueFullMessage}
+	case errors.Is(err, admission.ErrRefused):
+		return shedToWire(err)
 	case errors.Is(err, ErrNoLine):
 		return &wire.Error{Code: errNoQueue}
 	case errors.As(err, &notLeader):
@@ -241,8 +244,13 @@ func FromWire(err error) error {
 	case errAnswerCut:
 		return ErrCut
 	case errOverloaded:
-		if e.Message == queueFullMessage {
+		switch e.Message {
+		case queueFullMessage:
 			return ErrLineFull
+		case shedMessage:
+			return Shed(admission.ErrRefused)
+		case quotaMessage:
+			return Shed(admission.ErrQuota)
 		}
 		return ErrOverloaded
 	case errHeldBack:

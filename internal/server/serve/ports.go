@@ -8,12 +8,14 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
@@ -28,6 +30,7 @@ type clientPorts struct {
 	web                       *web.Server
 	app                       *appServer      // nil until the units are deployed, and without --app
 	startup                   *startupHandler // webListener, once answerProbes has been called
+	gate                      atomic.Pointer[admission.Gate]
 	serving                   sync.WaitGroup
 	failed                    chan error // buffered: one error per port
 }
@@ -39,11 +42,13 @@ func listenPorts(respAddr, httpAddr string) (*clientPorts, error) {
 		if p.respListener, err = Listen(respAddr, "redis", "--port-base"); err != nil {
 			return nil, err
 		}
+		p.respListener = pacedListener{p.respListener, &p.gate}
 	}
 	if httpAddr != "" {
 		if p.webListener, err = Listen(httpAddr, "http", "--port-base"); err != nil {
 			return nil, errors.Join(err, p.closeListeners())
 		}
+		p.webListener = pacedListener{p.webListener, &p.gate}
 	}
 	return p, nil
 }
@@ -71,6 +76,7 @@ func (p *clientPorts) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 	var self grid.MemberID // a worker is no member
 	if g.Node() != nil {
 		self = g.Node().Name()
+		p.gate.Store(g.Node().Monitor().Admission)
 	}
 	if p.webListener != nil {
 		var err error

@@ -54,6 +54,10 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 	if err := cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir)); err != nil {
 		return err
 	}
+	quotas, err := parseQuotas(p.quotas)
+	if err != nil {
+		return err
+	}
 	ctx, restoreFailed := p.backups.untilRestoreFails(ctx)
 	defer func() { err = cmp.Or(restoreFailed(), err) }()
 	err = p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
@@ -67,13 +71,18 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 		if c.Zone, err = p.zone(ctx, serviceAccountDir, log); err != nil {
 			return nil, err
 		}
+		open := grid.Open
 		if c.Security != nil {
 			if p.security.Token != "" && !cert.Present(p.security.Certs) {
 				notifySystemd(systemdReady, log) // opening waits for the member that issued the token
 			}
-			return p.openSecured(ctx, c)
+			open = p.openSecured
 		}
-		return grid.Open(ctx, c)
+		g, err := open(ctx, c)
+		if err == nil {
+			g.Node().Monitor().Admission.SetQuotas(quotas)
+		}
+		return g, err
 	})
 	return p.standBy(ctx, p.restartForRecovery(ctx, err))
 }

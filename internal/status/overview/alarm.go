@@ -48,6 +48,7 @@ func Kinds() []Kind {
 		{"disk-full", true, minute, "A member's disk is nearly full", eachMember(diskFull)},
 		{"memory-high", true, 5 * minute, "A member's memory is near its limit", eachMember(memoryHigh)},
 		{"certificate-trouble", true, 15 * minute, "A certificate expires soon, or its new files were rejected", eachMember(certificateTrouble)},
+		{"overloaded", false, minute, "A member refuses requests that it cannot answer in time", eachMember(overloaded)},
 		{"sink-away", false, 5 * minute, "A sink is failing", eachSink(sinkAway)},
 		{"sink-refused", false, 5 * minute, "A sink has rejected changes, or its table has rows that it did not write", eachSink(sinkRefused)},
 		{"sink-paused", false, time.Hour, "A paused sink has a growing backlog", eachSink(sinkPaused)},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/status/meter"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 const (
@@ -35,6 +36,7 @@ type Source interface {
 // is lent to Run. All methods may be called concurrently.
 type Monitor struct {
 	Limits         LimitMeter
+	Admission      *admission.Gate // of all ports
 	Requests       meter.Requests
 	Commits, Syncs meter.Histogram
 	Embedded       meter.EmbeddedCalls
@@ -61,7 +63,7 @@ type Monitor struct {
 func New(source Source, log *slog.Logger) *Monitor {
 	m := &Monitor{
 		source: source, life: rand.Uint64(), started: time.Now(), log: &events{},
-		sample: NewRationed[*Sample](), view: NewRationed[*View](),
+		sample: NewRationed[*Sample](), view: NewRationed[*View](), Admission: admission.NewGate(),
 	}
 	if r, ok := log.Handler().(recorder); ok {
 		m.log = r.lines
@@ -96,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) Sample(ctx context.Context) (*Sample, error) {
 	return m.sample.Get(ctx, Fresh, func() *Sample {
 		s := m.source.Sample()
-		s.Limits = m.Limits.Read()
+		s.Limits, s.Admission = m.Limits.Read(), new(m.Admission.Status())
 		m.Ages.sweep()
 		m.Embedded.Reset()
 		s.Process = &Process{

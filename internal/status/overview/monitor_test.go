@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
@@ -51,6 +52,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"member-away member m2":      func(_ *View, m *Member) { m.sample = nil },
 		"disk-full member m2":        func(_ *View, m *Member) { m.sample.Disk.Free = fullDisk - 1 },
 		"disk-filling member m2":     func(_ *View, m *Member) { m.sample.Disk.Free-- },
+		"overloaded member m2":       func(_ *View, m *Member) { m.sample.Admission = &admission.Status{Overloaded: true} },
 		"disk-slow member m2":        func(_ *View, m *Member) { m.sync = SlowSync },
 		"memory-high member m2":      func(_ *View, m *Member) { m.sample.Process.Memory.Live = 85 << 20 },
 		"writes-refused member m2":   func(_ *View, m *Member) { m.sample.Limits.Disk = budget.Full },

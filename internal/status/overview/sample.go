@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/status/meter"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // MaxSpaces bounds the spaces whose entries a sample counts: a grid may have thousands.
@@ -30,6 +31,8 @@ type Sample struct {
 	Process  *Process          `json:"process,omitempty"`
 	Disk     *Disk             `json:"disk,omitempty"` // nil without a data directory
 	Limits   Limits            `json:"limits,omitzero"`
+	// Admission is nil for a release without admission control.
+	Admission *admission.Status `json:"admission,omitempty"`
 	// ApplyError says why the file of --apply is not in force. It is empty if it is.
 	ApplyError string `json:"apply_error,omitempty"`
 	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".

@@ -103,7 +103,7 @@ func (m *Member) sum(leads int) {
 	default:
 		m.State = stateStarting
 	}
-	m.Leads, m.Entries, m.Disk = &leads, s.Entries, s.Disk
+	m.Leads, m.Entries, m.Disk, m.Admission = &leads, s.Entries, s.Disk, s.Admission
 	if p := s.Process; p != nil {
 		m.Uptime, m.Memory = new(int64(p.Uptime.Seconds())), &p.Memory
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // View is a grid as one member sees it. The member fills in what the cluster has agreed on and
@@ -72,6 +73,8 @@ type Member struct {
 	Uptime  *int64  `json:"uptime_s,omitempty"`
 	Memory  *Memory `json:"memory,omitempty"`
 	Disk    *Disk   `json:"disk,omitempty"`
+
+	Admission *admission.Status `json:"admission,omitempty"`
 
 	sample  *Sample       // nil: it does not answer
 	refused bool          // nothing listens at its address

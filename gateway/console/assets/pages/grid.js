@@ -49,6 +49,25 @@ function Members({ view }) {
   ]} />`;
 }
 
+const RESOURCES = { cpu: 'processors', log: 'raft log', latency: 'hot key, handler or another member' };
+
+/** Admission control, once it has had something to do. */
+function Load({ view }) {
+  const rows = view.members.filter((m) => m.admission);
+  const refused = ({ admission: a }) => a.refused + a.expired + a.over_quota;
+  if (!rows.some((m) => m.admission.limit || refused(m))) return null;
+  const state = ({ admission: a }) => (a.overloaded ? 'refusing' : a.limit ? 'queueing' : 'normal');
+  return html`<h2>Load</h2><${Table} label="Load" rows=${rows} id=${(m) => m.name} columns=${[
+    ['Member', (m) => html`<${MemberName} view=${view} name=${m.name} />`],
+    ['State', state],
+    ['Limited by', (m) => RESOURCES[m.admission.resource] ?? '–'],
+    ['Busiest client', ({ admission: a }) => (a.busiest ? html`<code>${a.busiest}</code> ${Math.round(100 * a.busiest_share)}%` : '–')],
+    ['Slots in use', ({ admission: a }) => (a.limit ? `${count(a.running)} of ${count(a.limit)}` : count(a.running)), 'number'],
+    ['Waiting', (m) => count(m.admission.waiting), 'number'],
+    ['Refused since start', (m) => count(refused(m)), 'number'],
+  ]} />`;
+}
+
 export function Grid({ view, query, theme, gone }) {
   const minutes = Number(query.minutes) || 15;
   const points = useHistory().filter((p) => p.at > new Date(view.at) - minutes * 60_000);
@@ -64,5 +83,6 @@ export function Grid({ view, query, theme, gone }) {
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
     <h2 class="unseen">Members</h2>
     <${Members} view=${view} />
+    <${Load} view=${view} />
     <${Same} view=${view} args="doctor" route="GET /v1/overview" />`;
 }

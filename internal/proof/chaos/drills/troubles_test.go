@@ -3,10 +3,12 @@
 package drills
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 )
 
@@ -121,6 +124,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	"disk-full":      func(t *testing.T) trouble { return crowded(t, 200<<20) },
 	"disk-filling":   func(t *testing.T) trouble { return crowded(t, 450<<20) },
 	"writes-refused": func(t *testing.T) trouble { return crowded(t, 450<<20) },
+	"overloaded":     impatientClients,
 	"memory-high": func(t *testing.T) trouble {
 		t.Setenv("GOMEMLIMIT", "64MiB")
 		s := start(t, 1)
@@ -259,6 +263,25 @@ func (s *stage) crowd(m *lab.Member, left uint64) trouble {
 	free, _ := folder.Room(nil, m.Dir())
 	s.run(fmt.Sprintf("fallocate -l %d %s/ballast", free-left, m.Name()))
 	return trouble{s, "member " + m.Name(), func() { s.run("rm " + m.Name() + "/ballast") }}
+}
+
+// impatientClients sends more scripts than a member can run, on connections that are closed after 200 ms.
+func impatientClients(t *testing.T) trouble {
+	s := start(t, 1)
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
+	var clients sync.WaitGroup
+	addr := s.redis(0).Options().Addr
+	for range 500 {
+		clients.Go(func() {
+			c := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: 200 * time.Millisecond, MaxRetries: -1})
+			defer c.Close()
+			for backoff.Pause(ctx, 50*time.Millisecond) {
+				c.Eval(ctx, "for i = 1, 200000 do end", nil)
+			}
+		})
+	}
+	t.Cleanup(func() { stop(); clients.Wait() })
+	return trouble{s, "member m1", stop}
 }
 
 // slowDisk delays the syncs of a follower.

@@ -1,0 +1,68 @@
+package resp
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
+)
+
+// A refused command has no effect, a refused EXEC discards its transaction, and the connection keeps its state.
+func TestRefusedCommands(t *testing.T) {
+	h, address := startCommands(t, CommandsConfig{})
+	p, other := dialPeer(t, address), dialPeer(t, address)
+	dialog := func(p *peer, steps ...[2]string) {
+		t.Helper()
+		for _, step := range steps {
+			if reply, err := p.call(strings.Fields(step[0])...); reply != step[1] {
+				t.Errorf("%s: %s, %v; want %s", step[0], reply, err, step[1])
+			}
+		}
+	}
+	// The first write uses up the quota for hours.
+	h.admission.SetQuotas(map[string]admission.Quota{"127.0.0.1": {Bytes: 1, Connections: 1}})
+	refused := "-" + textOverQuota
+	dialog(p, [][2]string{
+		{"SET padding " + strings.Repeat("x", 1000), "+OK"},
+		{"SET a 1", refused},
+		{"GET a", refused},
+		{"EVAL redis.call('set','a','2') 0", refused},
+		{"PING", "+PONG"},
+		{"WATCH a", "+OK"},
+		{"MULTI", "+OK"},
+		{"SET a 3", "+QUEUED"},
+		{"EXEC", refused},
+		{"EXEC", "-ERR EXEC without MULTI"},
+		{"XACK stream group 1-1", "0"},
+	}...)
+	dialog(other, [2]string{"GET a", "-" + textQuotaConns})
+
+	// A pipeline of transactions would otherwise share a commit.
+	if _, err := p.Write([]byte(strings.Repeat("MULTI\r\nSET a 4\r\nEXEC\r\n", 2))); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"+OK", "+QUEUED", refused, "+OK", "+QUEUED", refused} {
+		if reply, err := showReply(p.r); reply != want {
+			t.Errorf("in a pipeline: %s, %v; want %s", reply, err, want)
+		}
+	}
+	h.admission.SetQuotas(nil)
+	dialog(p, [2]string{"EXISTS a", "0"})
+}
+
+// A bulk pipeline is slowed down where single commands would be refused.
+func TestBulkPipelineIsNotRefused(t *testing.T) {
+	h, address := startCommands(t, CommandsConfig{})
+	h.admission.SetQuotas(map[string]admission.Quota{admission.AnyClient: {Requests: 15}})
+	p := dialPeer(t, address)
+	for range 2 { // the second batch waits for longer than a single command may
+		if _, err := p.Write([]byte(strings.Repeat("INCR n\r\n", bulkCommands))); err != nil {
+			t.Fatal(err)
+		}
+		for range bulkCommands {
+			if reply, err := showReply(p.r); err != nil || strings.HasPrefix(reply, "-") {
+				t.Fatal(reply, err)
+			}
+		}
+	}
+}
