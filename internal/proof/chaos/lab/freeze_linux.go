@@ -68,3 +68,12 @@ func frozen(p *Process) error {
 	}
 	return nil
 }
+
+// pauseFor stops a process for some time. To see its threads stop, as Pause does, would take too long.
+func pauseFor(pid int, d time.Duration) error {
+	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
+		return err
+	}
+	time.Sleep(d)
+	return syscall.Kill(pid, syscall.SIGCONT)
+}

@@ -5,6 +5,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"time"
 )
 
 var errNoFreeze = errors.New("lab: members can be frozen on Linux only")
@@ -17,3 +18,5 @@ func (m *Member) Resume() error { return nil }
 
 // Frozen fails: members can be frozen on Linux only.
 func (m *Member) Frozen() error { return errNoFreeze }
+
+func pauseFor(int, time.Duration) error { return errNoFreeze }

@@ -17,17 +17,18 @@ const throttleEvery = 10 * time.Millisecond
 // Throttle gives a running member a CPU quota, in cores, by pausing it whenever it has used more. Members that
 // share a machine then behave as if each had its own. Throttle blocks until ctx ends.
 func (m *Member) Throttle(ctx context.Context, quota float64) error {
+	return ThrottleProcess(ctx, m.PID(), quota)
+}
+
+// ThrottleProcess is Throttle for a member that another process has started.
+func ThrottleProcess(ctx context.Context, pid int, quota float64) error {
 	began := time.Now()
-	before, err := processorTime(m.PID())
-	unwaited, cancel := context.WithCancel(ctx)
-	cancel()
+	before, err := processorTime(pid)
 	for err == nil && backoff.Pause(ctx, throttleEvery) {
 		var used time.Duration
-		used, err = processorTime(m.PID())
+		used, err = processorTime(pid)
 		if ahead := time.Duration(float64(used-before)/quota) - time.Since(began); err == nil && ahead > 0 {
-			_ = m.Pause(unwaited) // the signal is sent; to see the threads stop would take too long
-			time.Sleep(ahead)
-			err = m.Resume()
+			err = pauseFor(pid, ahead)
 		}
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/surge"
 	"github.com/spacegrid/spacegrid/internal/proof/delay"
 	"github.com/spacegrid/spacegrid/internal/proof/tpcb"
 	"github.com/spacegrid/spacegrid/internal/server/serve"
@@ -19,6 +20,8 @@ func memberCommand(a *cli.App) *cobra.Command {
 	p.Register(c)
 	roundTrip := c.Flags().Duration("delay", 0, "round trip to add to the connections to other members")
 	deploy := c.Flags().Bool("tpcb", false, "deploy the unit of bench tpcb")
+	deploySurge := c.Flags().Bool("surge", false, "deploy the unit of bench surge")
+	c.MarkFlagsMutuallyExclusive("tpcb", "surge")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := delay.Check(*roundTrip); err != nil {
 			return err
@@ -27,6 +30,10 @@ func memberCommand(a *cli.App) *cobra.Command {
 		if *deploy {
 			p.Config.Units = append(p.Config.Units, tpcb.Name)
 			p.Ready = func(ctx context.Context, g *grid.Grid) error { return tpcb.Unit().Deploy(ctx, g) }
+		}
+		if *deploySurge {
+			p.Config.Units = append(p.Config.Units, surge.UnitName)
+			p.Ready = func(ctx context.Context, g *grid.Grid) error { return surge.Unit().Deploy(ctx, g) }
 		}
 		return p.RunMember(c.Context())
 	}

@@ -1,0 +1,241 @@
+package surge
+
+import (
+	"fmt"
+	"strings"
+	"text/tabwriter"
+)
+
+// Report has the settings and the results of a run.
+type Report struct {
+	Seconds        float64 `json:"seconds"`
+	DeadlineMillis int64   `json:"deadline_ms"`
+	Connections    int     `json:"connections"`
+	Reconnect      bool    `json:"reconnect"`
+	Hot            bool    `json:"hot"`
+	// Quota is each member's CPU quota, in cores. It is 0 if there was none, or if QuotaError prevented it.
+	Quota      float64 `json:"quota_cores"`
+	QuotaError string  `json:"quota_error,omitempty"`
+
+	Sales  []*Sales     `json:"sales,omitempty"`
+	Greedy []*Neighbour `json:"greedy,omitempty"`
+}
+
+// Sales has the results of one way to sell.
+type Sales struct {
+	Via string `json:"via"`
+	// Capacity and Health are those of the closed loop.
+	Capacity Tally    `json:"capacity"`
+	Health   Health   `json:"health"`
+	Surges   []*Surge `json:"surges"`
+	// Verified is true if the orders were read, and matched all replies.
+	Verified bool `json:"orders_verified"`
+}
+
+// Surge is the result of one open loop. Its Health includes the recovery.
+type Surge struct {
+	Factor    float64 `json:"factor"`
+	Scheduled float64 `json:"scheduled_per_second"`
+	Tally
+	// Ratio is goodput divided by capacity. Goal is 0 for a factor that has none.
+	Ratio float64 `json:"ratio"`
+	Goal  float64 `json:"goal,omitempty"`
+	// Unacknowledged counts the sales that committed although their callers saw no success in time.
+	Unacknowledged int    `json:"committed_unacknowledged"`
+	Health         Health `json:"health"`
+	// After is a short closed loop 2 s after the surge. Normal is true if it had no error.
+	After  Tally `json:"after"`
+	Normal bool  `json:"normal"`
+	// RecoverySeconds is when the first such loop without an error began. It is 0 if none did within a minute.
+	RecoverySeconds float64 `json:"recovery_seconds"`
+}
+
+// Neighbour is the effect of one greedy client on the polite one.
+type Neighbour struct {
+	Kind   string `json:"kind"`
+	Alone  Tally  `json:"polite_alone"`
+	Beside Tally  `json:"polite_beside"`
+	// Missed counts the polite requests that did not succeed within the deadline, beside the greedy client.
+	Missed     int     `json:"missed_deadline"`
+	GoalMillis float64 `json:"goal_p99_ms"`
+	Greedy     Tally   `json:"greedy"`
+	Health     Health  `json:"health"`
+}
+
+// Problems lists the elections, the failed probes and the late recoveries. A missed goal is not among them.
+func (r *Report) Problems() []string {
+	var problems []string
+	check := func(name string, h Health) {
+		if h.elections() > 0 {
+			problems = append(problems, fmt.Sprintf("%s: elections raised the terms from %d to %d", name, h.TermsBefore, h.TermsAfter))
+		}
+		if h.FailedProbes > 0 {
+			problems = append(problems, fmt.Sprintf("%s: %d of %d probes of /readyz failed", name, h.FailedProbes, h.Probes))
+		}
+	}
+	for _, sales := range r.Sales {
+		check(sales.Via+" at capacity", sales.Health)
+		for _, s := range sales.Surges {
+			name := fmt.Sprintf("%s at %gx", sales.Via, s.Factor)
+			check(name, s.Health)
+			if s.Normal {
+				continue
+			}
+			recovery := fmt.Sprintf("recovered after %.1fs", s.RecoverySeconds)
+			if s.RecoverySeconds == 0 {
+				recovery = fmt.Sprintf("not recovered after %s", recoveryTimeout)
+			}
+			problems = append(problems, fmt.Sprintf("%s: not normal %s later (%d refused, %d timed out, %d other errors); %s",
+				name, recoveryDelay, s.After.Refused, s.After.TimedOut, s.After.Failed, recovery))
+		}
+	}
+	for _, n := range r.Greedy {
+		check(n.Kind, n.Health)
+	}
+	return problems
+}
+
+// Text formats the report, with a column for each measurement. If verbose, it includes goodput over time.
+func (r *Report) Text(verbose bool) string {
+	var b strings.Builder
+	switch {
+	case r.QuotaError != "":
+		fmt.Fprintf(&b, "quota    none, because it cannot be applied here: %s\n", r.QuotaError)
+	case r.Quota == 0:
+		b.WriteString("quota    none: the generator competes with the members\n")
+	default:
+		fmt.Fprintf(&b, "quota    %g cores for each member, which is paused when it has used more\n", r.Quota)
+	}
+	fmt.Fprintf(&b, "load     %gs each, deadline %dms", r.Seconds, r.DeadlineMillis)
+	if len(r.Sales) > 0 {
+		fmt.Fprintf(&b, ", %d connections, reconnect %t, hot %t", r.Connections, r.Reconnect, r.Hot)
+	}
+	b.WriteString("\n")
+	for _, sales := range r.Sales {
+		sales.write(&b, verbose)
+	}
+	if len(r.Greedy) > 0 {
+		writeNeighbours(&b, r.Greedy, verbose)
+	}
+	for i, problem := range r.Problems() {
+		if i == 0 {
+			b.WriteString("\n")
+		}
+		fmt.Fprintf(&b, "FAILED   %s\n", problem)
+	}
+	return b.String()
+}
+
+func (s *Sales) write(b *strings.Builder, verbose bool) {
+	c := &s.Capacity
+	fmt.Fprintf(b, "\n%s: capacity %.0f/s with %d callers, p50 %.1f ms, p99 %.1f ms, %d refused, %d timed out, %d other errors\n",
+		s.Via, c.Goodput, capacityCallers, c.SuccessP50, c.SuccessP99, c.Refused, c.TimedOut, c.Failed)
+	var t table
+	for _, x := range s.Surges {
+		goal, normal := "-", "NO"
+		if x.Goal > 0 {
+			goal = fmt.Sprintf("%g %s", x.Goal, verdict(x.Ratio >= x.Goal))
+		}
+		if x.Normal {
+			normal = "yes"
+		}
+		t.add("times capacity", "%g", x.Factor)
+		t.add("scheduled/s", "%.0f", x.Scheduled)
+		t.add("offered/s", "%.0f", x.Offered)
+		t.add("goodput/s", "%.0f", x.Goodput)
+		t.add("goodput / capacity", "%.2f", x.Ratio)
+		t.add("goal", "%s", goal)
+		t.add("refused", "%d", x.Refused)
+		t.add("timed out", "%d", x.TimedOut)
+		t.add("other errors", "%d", x.Failed)
+		t.add("not sent", "%d", x.NotSent)
+		t.add("successes p50 / p99 ms", "%.1f / %.1f", x.SuccessP50, x.SuccessP99)
+		t.add("refusals p99 ms", "%.1f", x.RefusalP99)
+		t.add("generator lag p99 ms", "%.1f", x.LagP99)
+		t.add("committed unacknowledged", "%d", x.Unacknowledged)
+		t.addHealth(x.Health)
+		t.add("normal "+recoveryDelay.String()+" later", "%s", normal)
+		t.add("p99 ms then", "%.1f", x.After.SuccessP99)
+	}
+	t.write(b)
+	c.writeDetails(b, "at capacity", verbose)
+	for _, x := range s.Surges {
+		x.writeDetails(b, fmt.Sprintf("at %gx", x.Factor), verbose)
+		x.After.writeDetails(b, fmt.Sprintf("after %gx", x.Factor), false)
+	}
+	if s.Verified {
+		b.WriteString("  every acknowledged sale has its order, and no refused sale has one\n")
+	} else {
+		b.WriteString("  the orders are NOT verified\n")
+	}
+}
+
+func writeNeighbours(b *strings.Builder, neighbours []*Neighbour, verbose bool) {
+	fmt.Fprintf(b, "\na polite client with %d requests a second, beside %d greedy connections\n", politeRate, greedyConnections)
+	var t table
+	for _, n := range neighbours {
+		t.add("greedy client", "%s", n.Kind)
+		t.add("alone p50 / p99 ms", "%.1f / %.1f", n.Alone.SuccessP50, n.Alone.SuccessP99)
+		t.add("beside p50 / p99 ms", "%.1f / %.1f", n.Beside.SuccessP50, n.Beside.SuccessP99)
+		t.add("goal: p99 ms, no error", "%g %s", n.GoalMillis, verdict(n.Beside.SuccessP99 <= n.GoalMillis && n.Beside.unsuccessful() == 0))
+		t.add("polite missed deadline", "%d of %d", n.Missed, n.Beside.Succeeded+n.Beside.unsuccessful())
+		t.add("polite refused", "%d", n.Beside.Refused)
+		t.add("polite other errors", "%d", n.Beside.unsuccessful()-n.Beside.Refused)
+		t.add("generator lag p99 ms", "%.1f", n.Beside.LagP99)
+		t.add("greedy successes/s", "%.1f", n.Greedy.Goodput)
+		t.add("greedy refused", "%d", n.Greedy.Refused)
+		t.add("greedy other errors", "%d", n.Greedy.unsuccessful()-n.Greedy.Refused)
+		t.addHealth(n.Health)
+	}
+	t.write(b)
+	for _, n := range neighbours {
+		n.Alone.writeDetails(b, "polite before "+n.Kind, false)
+		n.Beside.writeDetails(b, "polite beside "+n.Kind, verbose)
+		n.Greedy.writeDetails(b, n.Kind, verbose)
+	}
+}
+
+func (t *Tally) writeDetails(b *strings.Builder, name string, verbose bool) {
+	if t.FirstError != "" {
+		fmt.Fprintf(b, "  %s, first error: %s\n", name, t.FirstError)
+	}
+	if verbose {
+		fmt.Fprintf(b, "  %s, goodput/s by %s: %.0f\n", name, timelineStep, t.Timeline)
+	}
+}
+
+func verdict(met bool) string {
+	if met {
+		return "met"
+	}
+	return "missed"
+}
+
+// table is filled column by column. Rows appear in the order of their first cell.
+type table struct {
+	names []string
+	cells map[string][]string
+}
+
+func (t *table) add(row, format string, args ...any) {
+	if t.cells == nil {
+		t.cells = map[string][]string{}
+	}
+	if t.cells[row] == nil {
+		t.names = append(t.names, row)
+	}
+	t.cells[row] = append(t.cells[row], fmt.Sprintf(format, args...))
+}
+
+func (t *table) addHealth(h Health) {
+	t.add("elections (terms)", "%d (%d to %d)", h.elections(), h.TermsBefore, h.TermsAfter)
+	t.add("failed probes", "%d of %d", h.FailedProbes, h.Probes)
+}
+
+func (t *table) write(b *strings.Builder) {
+	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
+	for _, name := range t.names {
+		fmt.Fprintf(w, "  %s\t%s\n", name, strings.Join(t.cells[name], "\t"))
+	}
+	_ = w.Flush() // into memory
+}

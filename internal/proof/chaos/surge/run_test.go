@@ -1,0 +1,33 @@
+//go:build proof
+
+package surge
+
+import (
+	"encoding/xml"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+)
+
+// On member processes, every way to sell leaves the orders that its replies promise.
+func TestSurgeVerifiesOrdersOnMemberProcesses(t *testing.T) {
+	cfg := Config{
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Via: []string{viaRedis, viaHTTP, viaHandler, viaEntries},
+		Factors: []float64{0.5}, Duration: 300 * time.Millisecond, Warmup: time.Millisecond, Deadline: 5 * time.Second, Connections: 30,
+	}
+	report, err := Run(t.Context(), cfg)
+	if err != nil || len(report.Sales) != len(cfg.Via) {
+		t.Fatalf("%v\n%s", err, report.Text(true))
+	}
+	for _, sales := range report.Sales {
+		if s := sales.Surges[0]; !sales.Verified || s.Succeeded == 0 || s.Failed > 0 || s.Health.Probes == 0 || s.Health.TermsBefore == 0 {
+			t.Errorf("%s:\n%s", sales.Via, report.Text(true))
+		}
+	}
+	plot := report.Plot()
+	if err := xml.Unmarshal([]byte(plot), new(struct{})); err != nil || strings.Count(plot, "<polyline") != len(cfg.Via) {
+		t.Errorf("%v\n%s", err, plot)
+	}
+}
