@@ -43,8 +43,10 @@ func (s *Spec) refusable() bool {
 	switch s.Name {
 	case "space.ack", "space.nack", "space.extend", "space.renew", "space.unlock", "xack", "watch":
 		return false
+	case "exec", "publish", "spublish":
+		return true
 	}
-	return s.Flags&(Write|ReadOnly) != 0 && s.Flags&Admin == 0 || s.isEval() || s.Name == "exec"
+	return s.Flags&(Write|ReadOnly) != 0 && s.Flags&Admin == 0 || s.isEval()
 }
 
 // admit waits until a batch may run, or notes that it is refused. now is the port's uptime. It reports whether that
@@ -68,10 +70,12 @@ func (cs *connState) admit(commands []Command, now time.Duration) (waited bool) 
 		a.refusal = textQuotaConns
 		return false
 	}
-	// A client that has closed right after sending would never learn of a refusal.
-	if h := tcp.HangupOf(cs.session.net); !h.At.IsZero() && h.Silence < admission.MinPatience {
+	switch h := tcp.HangupOf(cs.session.net); {
+	case h.At.IsZero():
+		r.Age = h.Silence
+	case h.Silence < admission.MinPatience: // it has closed right after sending, and would never learn of a refusal
 		r.Patient = true
-	} else if !h.At.IsZero() && !r.Patient && gate.Abandoned(cs.gaveUp) {
+	case !r.Patient && gate.Abandoned(cs.gaveUp):
 		a.refusal = textOverloaded
 		return false
 	}

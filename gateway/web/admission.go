@@ -21,7 +21,7 @@ var admissionClasses = map[string]admission.Class{
 	"read": admission.Read, "read_match": admission.Read, "query": admission.Read, "aggregate": admission.Read, "explain": admission.Read,
 	"write": admission.Write, "change": admission.Write, "change_match": admission.Write, "take": admission.Write,
 	"take_match": admission.Write, "claim": admission.Write, "lock": admission.Write, "allow": admission.Write,
-	"invoke": admission.Call,
+	"publish": admission.Write, "invoke": admission.Call,
 }
 
 type (
@@ -95,13 +95,15 @@ func enter(gate *admission.Gate, r *http.Request, class admission.Class, deadlin
 	if who := access.From(ctx); who != nil {
 		client = who.User()
 	}
+	nc, _ := ctx.Value(connKey{}).(net.Conn)
+	age := tcp.HangupOf(nc).Silence
 	if !deadline.IsZero() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-age))
 		defer cancel()
 	}
 	return gate.Enter(ctx, &admission.Request{
-		Client: client, Class: class, Bytes: int(max(0, r.ContentLength)), GaveUp: func() time.Time { return gaveUp(r.Context()) },
+		Client: client, Class: class, Age: age, Bytes: int(max(0, r.ContentLength)), GaveUp: func() time.Time { return gaveUp(r.Context()) },
 	})
 }
 

@@ -20,7 +20,7 @@ func (r *Router) admitCall(ctx context.Context) (ticket admission.Ticket, began 
 	ticket, ok := r.callGate.TryEnter(1)
 	if !ok {
 		if ticket, err = r.callGate.Enter(ctx, &admission.Request{}); err != nil {
-			return ticket, began, rpc.Shed(err)
+			return ticket, began, rpc.Shed(admission.ErrThrottled)
 		}
 	}
 	return ticket, time.Now(), nil

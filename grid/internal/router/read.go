@@ -183,7 +183,7 @@ func Ask[T any](ctx context.Context, r *Router, g control.GroupID, level rpc.Lev
 			}
 		}
 		if !loop.retry(err) {
-			return none, fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(loop.reason))
+			return none, unavailable(rpc.WithoutDoubt(loop.reason))
 		}
 	}
 }

@@ -454,9 +454,15 @@ func (c *Call) fail(reason error) {
 		c.Err = rpc.Indeterminate(reason)
 		return
 	}
-	if c.Err = reason; !errors.Is(reason, admission.ErrRefused) { // that matches ErrUnavailable, and has better advice
-		c.Err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
+	c.Err = unavailable(reason)
+}
+
+// unavailable returns the error of a request that has had no effect, and whose last attempt has failed with reason.
+func unavailable(reason error) error {
+	if errors.Is(reason, admission.ErrRefused) { // it matches ErrUnavailable, and has better advice
+		return reason
 	}
+	return fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)
 }
 
 // begin assigns identities to the calls that lack one, for as many calls as fit into one request.

@@ -34,7 +34,9 @@ var ErrIndeterminate = errors.New("cluster: outcome unknown, the request may hav
 // Indeterminate returns an ErrIndeterminate that includes the text of reason but does not wrap it.
 // The reason describes one attempt, and may be a rejection. A caller that retries on a rejection
 // must not find one here with errors.Is, because an earlier attempt may have arrived.
-func Indeterminate(reason error) error { return fmt.Errorf("%w: %v", ErrIndeterminate, reason) } //nolint:errorlint // see above
+func Indeterminate(reason error) error {
+	return fmt.Errorf("%w: %s", ErrIndeterminate, strings.TrimPrefix(fmt.Sprint(reason), ErrIndeterminate.Error()+": "))
+}
 
 // ErrOverloaded is returned when a member has too many queued requests. The request had no effect;
 // back off and retry.

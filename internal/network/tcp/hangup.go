@@ -5,20 +5,15 @@ import (
 	"time"
 )
 
-// Hangup describes the close of a connection by its peer. The zero value means that it is open, or that the system
-// does not tell.
+// Hangup describes the close of a connection by its peer. It is zero if the system does not tell.
 type Hangup struct {
-	At time.Time
-	// Silence is the time from the peer's last data to the close, accurate to a tick of the kernel.
+	At time.Time // zero while the connection is open
+	// Silence is the time from the peer's last data to the close, or until now. It is accurate to a tick of the kernel.
 	Silence time.Duration
 }
 
-// HangupOf asks the kernel whether the peer has closed a connection, or its sending side. It reads nothing and does not
-// block. A connection in memory may answer by a method Hangup.
+// HangupOf asks the kernel whether the peer has closed a connection, or its sending side. It does not read or block.
 func HangupOf(nc net.Conn) Hangup {
-	if known, ok := nc.(interface{ Hangup() Hangup }); ok {
-		return known.Hangup()
-	}
 	socket, ok := socketOf(nc)
 	if !ok {
 		return Hangup{}

@@ -13,14 +13,17 @@ func hangupOf(socket syscall.RawConn) (h Hangup) {
 	// This fails only if the connection has been closed here.
 	_ = socket.Control(func(fd uintptr) {
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err != nil || info.State != unix.BPF_TCP_CLOSE_WAIT && info.State != unix.BPF_TCP_CLOSE {
+		if err != nil {
 			return
 		}
-		var age time.Duration
-		if info.State == unix.BPF_TCP_CLOSE_WAIT {
-			age = time.Duration(info.Last_ack_recv) * time.Millisecond
+		h.Silence = time.Duration(info.Last_data_recv) * time.Millisecond
+		switch info.State {
+		case unix.BPF_TCP_CLOSE_WAIT:
+			age := time.Duration(info.Last_ack_recv) * time.Millisecond
+			h.At, h.Silence = time.Now().Add(-age), h.Silence-age
+		case unix.BPF_TCP_CLOSE:
+			h.At = time.Now()
 		}
-		h = Hangup{At: time.Now().Add(-age), Silence: time.Duration(info.Last_data_recv)*time.Millisecond - age}
 	})
 	return h
 }

@@ -23,7 +23,7 @@ func TestHangup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h := HangupOf(server); h != (Hangup{}) {
+		if h := HangupOf(server); !h.At.IsZero() {
 			t.Errorf("while it is open: %+v", h)
 		}
 		sent := time.Now()

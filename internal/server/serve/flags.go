@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // portBase is the first of a member's four default ports: RESP, HTTP, members,
@@ -52,7 +53,8 @@ type Flags struct {
 	atomicMSET  bool
 	respPerHost int
 	maxMemory   memoryFlag
-	quotas      []string
+	quotaTexts  []string
+	quotas      map[string]admission.Quota
 }
 
 // Register gives the flags to a command.
@@ -62,7 +64,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.Config.Dir, "dir", "", "data directory; without one, nothing is persisted")
 	p.StringVar(&f.durability, "durability", "", "disk: acknowledge after a majority has synced; memory: after a majority has received the write, so the latest writes are lost if all fail at once (default: disk with --dir)")
 	p.Var(&f.maxMemory, "max-memory", "memory limit of the process, such as 4GiB, or off; near it, writes that add data are refused (default: the container's limit, or the machine's memory)")
-	p.StringArrayVar(&f.quotas, "quota", nil, "limits of a user, or of an address in an open grid, or of * for each other one, such as 'reports requests=100 bytes=1MiB connections=10 timeout=2s' (repeatable)")
+	p.StringArrayVar(&f.quotaTexts, "quota", nil, "limits of a user, or of an address in an open grid, or of * for each other one, such as '10.0.0.7 requests=100 bytes=1MiB connections=10 timeout=2s' (repeatable)")
 	p.StringSliceVar(&f.Config.Join, "join", nil, "gossip addresses of other members")
 	p.IntVar(&f.Config.Expect, "expect", 1, "number of members that form the initial cluster")
 	p.StringVar(&f.Config.Cluster, "cluster", "", "cluster name, which keeps separate clusters from merging")
@@ -148,6 +150,10 @@ func (f *Flags) complete(addresses func() error) error {
 		return usagef("--app %q is not host:port", f.app)
 	}
 	if err := addresses(); err != nil {
+		return err
+	}
+	var err error
+	if f.quotas, err = parseQuotas(f.quotaTexts, f.Config.Security != nil); err != nil {
 		return err
 	}
 	if f.DrainDelay == nil {

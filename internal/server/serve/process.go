@@ -54,10 +54,6 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 	if err := cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir)); err != nil {
 		return err
 	}
-	quotas, err := parseQuotas(p.quotas)
-	if err != nil {
-		return err
-	}
 	ctx, restoreFailed := p.backups.untilRestoreFails(ctx)
 	defer func() { err = cmp.Or(restoreFailed(), err) }()
 	err = p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
@@ -80,7 +76,7 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 		}
 		g, err := open(ctx, c)
 		if err == nil {
-			g.Node().Monitor().Admission.SetQuotas(quotas)
+			g.Node().Monitor().Admission.SetQuotas(p.quotas)
 		}
 		return g, err
 	})

@@ -2,14 +2,18 @@ package admission
 
 import (
 	"context"
+	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// sampleFrom is the number of slots in use from which a gate takes samples. Below it there is no timer.
-	sampleFrom = 2 * minLimit
+	// A gate takes samples from sampleFrom slots in use, or after requestsToSample requests, until it is idle for
+	// windowSamples. Requests are timed from timeFrom slots in use.
+	sampleFrom       = 2 * minLimit
+	requestsToSample = 16
+	timeFrom         = minLimit / 2
 	// slotLease is for how long a slot counts, at least; it usually ends before twice that. So requests that wait for
 	// each other cannot deadlock, and those that hang do not keep others out.
 	slotLease = 500 * time.Millisecond
@@ -31,7 +35,7 @@ type Gate struct {
 	logDelay          atomic.Int64 // the latest in nanoseconds, since the last sample
 	queued            atomic.Bool  // somebody waits
 	limited           atomic.Bool  // there is a limit
-	sampling          atomic.Bool  // the timer runs
+	requests          atomic.Int32 // see countRequest
 	client            bool         // see NewClientGate
 	pacer             readPacer
 	long              *LongWork
@@ -60,7 +64,7 @@ type Ticket struct {
 	counter *atomic.Int64
 	slots   int64
 	flow    *flow     // nil if it came from TryEnter
-	began   time.Time // may be zero if no samples were being taken
+	began   time.Time // zero if few requests were running
 }
 
 // NewGate returns a gate without quotas. It needs no Close: its timer stops by itself.
@@ -98,7 +102,17 @@ func (g *Gate) TryEnter(commands int) (Ticket, bool) {
 	if g.running()+slots > g.threshold.Load() || g.queued.Load() {
 		return Ticket{}, false
 	}
+	if g.countRequest() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.startSamplingLocked(time.Now())
+	}
 	return g.take(slots), true
+}
+
+// countRequest counts up to requestsToSample requests since the last sample, and reports whether this one is the last.
+func (g *Gate) countRequest() bool {
+	return !g.client && g.requests.Load() < requestsToSample && g.requests.Add(1) == requestsToSample
 }
 
 // Enter blocks until a request may begin. It fails with [ErrRefused] if the gate sheds load, if the deadline of ctx is
@@ -108,6 +122,12 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 	patience, err := g.awaitQuota(ctx, r, began)
 	if err != nil {
 		return Ticket{}, err
+	}
+	if patience <= 0 && !r.Patient && g.limited.Load() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.countGiveUpLocked(began, began)
+		return Ticket{}, ErrRefused
 	}
 	ticket, w, err := g.enqueue(r)
 	if w == nil {
@@ -142,8 +162,12 @@ func (g *Gate) enqueue(r *Request) (Ticket, *waiter, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, slots, running, q := time.Now(), slotsOf(r.Commands), g.running(), &g.mu.queue
-	if running+slots > sampleFrom {
+	if g.countRequest() || running+slots > sampleFrom {
 		g.startSamplingLocked(now)
+	}
+	if r.Age > maxAge && !r.Patient && g.mu.shedding.active(now) {
+		g.countRefusalLocked(now)
+		return Ticket{}, nil, ErrRefused
 	}
 	limit := g.mu.limiter.slots()
 	f := q.flow(flowKey{r.Client, r.Class, r.Patient})
@@ -172,7 +196,7 @@ func (g *Gate) excessLocked(now time.Time) int64 {
 	if !g.mu.shedding.active(now) {
 		return -1
 	}
-	return g.mu.queue.impatient - max(minLimit, g.mu.limiter.completedIn(shedWait))
+	return g.mu.queue.impatient - max(minLimitGivingUp, g.mu.limiter.completedIn(shedWait))
 }
 
 // dispatchLocked admits waiters while slots are free. Then it refuses the excess, from the longest flow.
@@ -239,9 +263,8 @@ func (g *Gate) running() int64 { return g.current.Load().Load() + g.previous.Loa
 
 func (g *Gate) take(slots int64) Ticket {
 	counter := g.current.Load()
-	counter.Add(slots)
 	t := Ticket{gate: g, counter: counter, slots: slots}
-	if g.sampling.Load() {
+	if counter.Add(slots) >= timeFrom || g.limited.Load() {
 		t.began = time.Now()
 	}
 	return t
@@ -274,7 +297,8 @@ func (t *Ticket) release(completed bool) {
 		used := min(now.Sub(t.began), slotLease) * time.Duration(t.slots)
 		g.mu.queue.charge(f, -t.slots, used-time.Duration(t.slots)*nominalCost)
 		g.mu.queue.forget(f)
-		g.mu.stats.addUse(f.key.client, used, now)
+		// A batch also takes longer than one request, so its slots count less here.
+		g.mu.stats.addUse(f.key.client, now.Sub(t.began)*time.Duration(bits.Len64(uint64(t.slots))), now)
 	}
 	g.dispatchLocked(now)
 }
@@ -317,7 +341,6 @@ func (g *Gate) Shedding() bool {
 // setThresholdLocked sends every request through Enter while there is a limit or a quota, and else only those that
 // must start the sampling or wait.
 func (g *Gate) setThresholdLocked() {
-	g.sampling.Store(g.mu.timer != nil)
 	g.limited.Store(g.mu.limiter.limit > 0)
 	switch {
 	case g.mu.limiter.limit > 0, len(g.mu.quotas.byClient) > 0:

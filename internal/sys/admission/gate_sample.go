@@ -12,6 +12,7 @@ func (g *Gate) startSamplingLocked(now time.Time) {
 	}
 	g.completed.Store(0)
 	g.logDelay.Store(0)
+	g.long.waited.Store(0)
 	g.mu.limiter = limiter{resource: g.mu.limiter.resource}
 	g.mu.sampled, g.mu.rotated, g.mu.idleSamples, g.mu.gaveUp = now, now, 0, 0
 	g.mu.timer = time.AfterFunc(sampleInterval, g.sample)
@@ -34,15 +35,17 @@ func (g *Gate) sample() {
 		waiting: g.mu.waited || g.mu.queue.waiters > 0, givingUp: g.mu.shedding.recent(now), logDelay: time.Duration(g.logDelay.Swap(0)),
 	}
 	if !g.client {
-		s.schedulerDelay = s.took - sampleInterval
+		paced := g.pacer.oldest(now)
+		s.schedulerDelay = max(s.took-sampleInterval, paced, time.Duration(g.long.waited.Swap(0)))
+		s.waiting = s.waiting || paced > 0
 	}
 	g.mu.limiter.add(s)
 	g.mu.waited, g.mu.gaveUp = false, 0
 	g.dispatchLocked(now)
-	if g.mu.idleSamples++; s.running >= sampleFrom || g.mu.limiter.limit > 0 {
+	if g.mu.idleSamples++; g.requests.Swap(0) > 0 || s.running >= sampleFrom || g.mu.limiter.limit > 0 {
 		g.mu.idleSamples = 0
 	}
-	if g.mu.idleSamples < calmSamples {
+	if g.mu.idleSamples < windowSamples {
 		g.mu.sampled = time.Now()
 		g.mu.timer.Reset(sampleInterval)
 	} else {

@@ -125,6 +125,37 @@ func TestGoodputUnderASurge(t *testing.T) {
 	}
 }
 
+// Long work in time slices is limited like any other, although it leaves processors idle. Without a limit all of it
+// would end together, and too late.
+func TestSurgeOfLongWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const steps, lasting = 50, 20 * time.Second
+		g := NewGate()
+		g.long = NewLongWork(1, sliceLease)
+		var inTime atomic.Int64
+		openLoop(steps*time.Millisecond/5, lasting, func() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			ticket, err := g.Enter(ctx, &Request{})
+			defer ticket.Release()
+			var slice Slice
+			defer slice.End()
+			for i := 0; i < steps && err == nil; i++ {
+				if err = g.long.Begin(ctx, &slice); err != nil {
+					g.GaveUp(time.Now())
+				}
+				time.Sleep(time.Millisecond)
+			}
+			if err == nil {
+				inTime.Add(1)
+			}
+		})
+		if status := g.Status(); inTime.Load() < int64(lasting/time.Millisecond/steps)*8/10 || status.Resource != CPU {
+			t.Errorf("%d in time: %+v", inTime.Load(), status)
+		}
+	})
+}
+
 // A closed loop is only slowed, also if one of its clients is killed with all its waiting requests.
 func TestClosedLoopIsNeverRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -15,8 +15,12 @@ const (
 	// fullRequest is the latency from which a request counts in full towards the throughput. Quicker ones have not
 	// queued for the saturated resource, and many quick reads would otherwise hide how slow the writes are.
 	fullRequest = targetLatency / 4
-	// minLimit is the lowest limit, in slots.
-	minLimit = 16
+	// minLimit is the lowest limit, in slots, and minLimitGivingUp the one while callers give up.
+	minLimit         = 16
+	minLimitGivingUp = 4
+	// longDelay is the scheduler's delay that sets a limit even if few requests run at once. Requests that never block
+	// wait before the gate, in the scheduler.
+	longDelay = 50 * time.Millisecond
 	// A delay shows that its resource is saturated if it is above minDelay and above 1/delayShare of the latency. A
 	// request passes the scheduler and the log several times.
 	minDelay   = 2 * time.Millisecond
@@ -54,9 +58,11 @@ type sample struct {
 // concurrency that a saturated resource serves within that latency. High latency alone sets no limit, since a slow
 // handler or a long round trip needs more concurrency and not less. The zero value has no limit.
 type limiter struct {
-	limit    int64    // in slots; 0: none
-	ceiling  int64    // applies while there is no limit
-	resource Resource // why the limit was last lowered
+	limit   int64 // in slots; 0: none
+	ceiling int64 // applies while there is no limit
+	// resource is why there is a limit. A working limit hides the saturation, so a measured resource stays until the
+	// limit has been lifted.
+	resource Resource
 
 	window [windowSamples]sample
 	count  int // of all samples
@@ -84,15 +90,20 @@ func (l *limiter) add(s sample) {
 	}
 	resource, target := l.saturated(&s)
 	ideal := max(minLimit, l.completedIn(target))
+	if s.givingUp {
+		ideal = max(minLimitGivingUp, l.completedIn(target))
+	}
 	switch {
 	case l.limit == 0:
-		if resource != "" && s.running > ideal*3/2 {
+		if resource != "" && (s.running > ideal*3/2 || min(s.schedulerDelay, l.before().schedulerDelay) > longDelay) {
 			l.limit, l.resource, l.calm = max(ideal, s.running/2), resource, 0
 		}
 		return
 	case resource != "":
 		// Small steps, so that one pause of the disk or the garbage collector does not take the limit to its minimum.
-		l.limit, l.resource = min(max(ideal, l.limit*7/8), l.limit*9/8), resource
+		if l.limit = min(max(ideal, l.limit*7/8), l.limit*9/8+1); resource != Latency {
+			l.resource = resource
+		}
 	case s.waiting:
 		l.limit += l.limit / 4
 	}
@@ -103,6 +114,9 @@ func (l *limiter) add(s sample) {
 		l.limit, l.ceiling = 0, l.limit
 	}
 }
+
+// before returns the sample before the latest.
+func (l *limiter) before() *sample { return &l.window[(l.count-2)%windowSamples] }
 
 // saturated returns the resource that requests queue for, if any, and the latency to aim at.
 func (l *limiter) saturated(latest *sample) (Resource, time.Duration) {

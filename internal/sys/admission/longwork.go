@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"runtime"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,8 +18,9 @@ const (
 // leased: it is freed after some time even if its holder goes on, so work that blocks cannot cause a deadlock. A nil
 // LongWork limits nothing.
 type LongWork struct {
-	slots chan struct{}
-	lease time.Duration
+	slots  chan struct{}
+	lease  time.Duration
+	waited atomic.Int64 // the latest wait for a slot, in nanoseconds
 }
 
 // LongWorkSlots returns how many processors long work may use: half of them.
@@ -43,12 +45,14 @@ func (w *LongWork) Begin(ctx context.Context, s *Slice) error {
 		return nil
 	}
 	s.End()
+	asked := time.Now()
 	select {
 	case w.slots <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	*s = Slice{of: w, lease: time.AfterFunc(w.lease, w.free), began: time.Now()}
+	w.waited.Store(int64(s.began.Sub(asked)))
 	return nil
 }
 

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// maxPacedWait is for how long newer requests may overtake one at the pacer.
-const maxPacedWait = 600 * time.Millisecond
+// staleTurns is how many requests that are too old to be admitted get their turn, and so their refusal, for each new
+// one while the gate sheds load.
+const staleTurns = 4
 
 // readPacer lets one connection at a time go on with what it has read, once for each round of the scheduler. Even to
 // parse and refuse requests takes processor time, and Go's scheduler has no priorities. So the connections wait here,
@@ -16,6 +17,7 @@ const maxPacedWait = 600 * time.Millisecond
 type readPacer struct {
 	mu      sync.Mutex
 	busy    bool
+	stale   int       // turns since a new request had one
 	waiters list.List // of pacedRead, oldest first
 }
 
@@ -25,7 +27,7 @@ type pacedRead struct {
 }
 
 // pass blocks until it is the caller's turn. since is when it began to wait, or zero to go first. With newestFirst the
-// turn then goes to the newest waiter, unless the oldest has waited for maxPacedWait.
+// turn then goes to the newest waiter, except for the turns of stale ones.
 func (p *readPacer) pass(since time.Time, newestFirst bool) {
 	var turn chan struct{}
 	p.mu.Lock()
@@ -52,10 +54,24 @@ func (p *readPacer) handOn(newestFirst bool) {
 	if p.busy = next != nil; !p.busy {
 		return
 	}
-	if newestFirst && time.Since(next.Value.(pacedRead).since) < maxPacedWait {
-		next = p.waiters.Back()
+	if since := next.Value.(pacedRead).since; newestFirst && !since.IsZero() {
+		if p.stale++; p.stale > staleTurns || time.Since(since) <= maxAge {
+			next, p.stale = p.waiters.Back(), 0
+		}
 	}
 	close(p.waiters.Remove(next).(pacedRead).turn)
+}
+
+// oldest returns for how long the oldest request has waited, or 0.
+func (p *readPacer) oldest(now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for e := p.waiters.Front(); e != nil; e = e.Next() {
+		if since := e.Value.(pacedRead).since; !since.IsZero() {
+			return now.Sub(since)
+		}
+	}
+	return 0
 }
 
 // PaceRead is called by a connection that has read the start of a request. While the gate limits requests, it blocks

@@ -8,14 +8,13 @@ import (
 	"time"
 )
 
-// The pacer serves the oldest waiter first. While the gate sheds load it serves the newest, except that no waiter is
-// overtaken for longer than maxPacedWait.
+// The pacer serves the oldest waiter first. While the gate sheds load it serves the newest, and those that are stale.
 func TestPacerOrder(t *testing.T) {
 	for _, x := range []struct {
 		newestFirst bool
 		firstAge    time.Duration
 		want        []int
-	}{{false, 0, []int{0, 1, 2}}, {true, 0, []int{2, 1, 0}}, {true, maxPacedWait, []int{0, 2, 1}}} {
+	}{{false, 0, []int{0, 1, 2}}, {true, 0, []int{2, 1, 0}}, {true, 2 * maxAge, []int{0, 2, 1}}} {
 		synctest.Test(t, func(t *testing.T) {
 			var p readPacer
 			var order []int

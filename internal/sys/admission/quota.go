@@ -93,9 +93,9 @@ func (g *Gate) awaitQuota(ctx context.Context, r *Request, now time.Time) (patie
 	g.mu.Lock()
 	q := g.mu.quotas.of(r.Client)
 	if q.Timeout > 0 {
-		patience = min(patience, waitFor(q.Timeout))
+		patience = min(patience, waitFor(q.Timeout)-r.Age)
 	}
-	most := min(patience, maxQuotaWait)
+	most := max(0, min(patience, maxQuotaWait))
 	switch {
 	case r.NoWait:
 		most = 0

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"time"
 )
@@ -20,6 +21,9 @@ const (
 
 // ErrRefused matches every refusal by a gate. The request has not begun.
 var ErrRefused = errors.New("the member is overloaded")
+
+// ErrThrottled is the refusal by a client's own gate. It also matches ErrRefused.
+var ErrThrottled = fmt.Errorf("%w, so this client limits its calls", ErrRefused)
 
 // ErrQuota is the refusal of a client that is over its [Quota]. It also matches ErrRefused.
 var ErrQuota error = quotaError{}
@@ -46,6 +50,8 @@ type Request struct {
 	Class  Class
 	// Commands and Bytes are its size. Less than one command counts as one.
 	Commands, Bytes int
+	// Age is how long ago its last byte has arrived, if that is known.
+	Age time.Duration
 	// Patient requests wait until their context ends, and are never refused: bulk loads, and work that others wait for.
 	Patient bool
 	// Relayed says that Client is another member, which has applied the quota of the real one.

@@ -14,6 +14,8 @@ const (
 	shedTime = 10 * time.Second
 	// shedWait is about how long a request waits while the gate sheds load.
 	shedWait = 75 * time.Millisecond
+	// maxAge is for how long it may have waited before it got to the gate.
+	maxAge = 2 * shedWait
 )
 
 // shedding decides whether a gate refuses what it cannot serve soon. The zero value does not.

@@ -56,7 +56,7 @@ func TestMemoryFillsUp(t *testing.T) {
 		}
 		if load.db == 1 {
 			s.await("the writes are committed", s.committed(c))
-			s.must(s.redis.Do(ctx, "SPACE.DROP", "db1").Err())
+			s.must(s.redis.Do(ctx, "SPACE.DROP", "db1", "YES").Err())
 		} else {
 			s.must(s.do(c, "FLUSHDB").Err())
 		}
