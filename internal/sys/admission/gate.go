@@ -37,6 +37,8 @@ type Gate struct {
 	limited           atomic.Bool  // there is a limit
 	requests          atomic.Int32 // see countRequest
 	client            bool         // see NewClientGate
+	made              time.Time
+	paceFrom          atomic.Int64 // nanoseconds since made; 0 while no samples are taken
 	pacer             readPacer
 	long              *LongWork
 
@@ -69,7 +71,7 @@ type Ticket struct {
 
 // NewGate returns a gate without quotas. It needs no Close: its timer stops by itself.
 func NewGate() *Gate {
-	g := &Gate{long: NewLongWork(LongWorkSlots(), sliceLease)}
+	g := &Gate{made: time.Now(), long: NewLongWork(LongWorkSlots(), sliceLease)}
 	g.threshold.Store(sampleFrom)
 	g.current.Store(new(atomic.Int64))
 	g.previous.Store(new(atomic.Int64))

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"math"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -14,9 +15,22 @@ func (g *Gate) startSamplingLocked(now time.Time) {
 	g.logDelay.Store(0)
 	g.long.waited.Store(0)
 	g.mu.limiter = limiter{resource: g.mu.limiter.resource}
-	g.mu.sampled, g.mu.rotated, g.mu.idleSamples, g.mu.gaveUp = now, now, 0, 0
-	g.mu.timer = time.AfterFunc(sampleInterval, g.sample)
+	g.mu.rotated, g.mu.idleSamples, g.mu.gaveUp = now, 0, 0
+	g.mu.timer = time.AfterFunc(math.MaxInt64, g.sample)
+	g.scheduleSampleLocked(0)
 	g.setThresholdLocked()
+}
+
+// scheduleSampleLocked sets the timer. Connections are paced until the sample if the last one has seen a long delay,
+// and else once it is late.
+func (g *Gate) scheduleSampleLocked(lastDelay time.Duration) {
+	g.mu.sampled = time.Now()
+	from := g.mu.sampled.Sub(g.made)
+	if lastDelay < paceDelay {
+		from += sampleInterval + paceDelay
+	}
+	g.paceFrom.Store(int64(from))
+	g.mu.timer.Reset(sampleInterval)
 }
 
 // sample adapts the limit, and schedules the next sample unless the gate has been idle.
@@ -46,10 +60,10 @@ func (g *Gate) sample() {
 		g.mu.idleSamples = 0
 	}
 	if g.mu.idleSamples < windowSamples {
-		g.mu.sampled = time.Now()
-		g.mu.timer.Reset(sampleInterval)
+		g.scheduleSampleLocked(s.schedulerDelay)
 	} else {
 		g.mu.timer = nil
+		g.paceFrom.Store(0)
 	}
 	g.setThresholdLocked()
 }

@@ -7,9 +7,13 @@ import (
 	"time"
 )
 
-// staleTurns is how many requests that are too old to be admitted get their turn, and so their refusal, for each new
-// one while the gate sheds load.
-const staleTurns = 4
+const (
+	// paceDelay is the scheduler's delay from which connections are paced even if there is no limit yet.
+	paceDelay = 25 * time.Millisecond
+	// staleTurns is how many requests that are too old to be admitted get their turn, and so their refusal, for each
+	// new one while the gate sheds load.
+	staleTurns = 4
+)
 
 // readPacer lets one connection at a time go on with what it has read, once for each round of the scheduler. Even to
 // parse and refuse requests takes processor time, and Go's scheduler has no priorities. So the connections wait here,
@@ -74,7 +78,7 @@ func (p *readPacer) oldest(now time.Time) time.Duration {
 	return 0
 }
 
-// PaceRead is called by a connection that has read the start of a request. While the gate limits requests, it blocks
+// PaceRead is called by a connection that has read the start of a request. While the member is overloaded, it blocks
 // until the processors have time for one more. The newest goes first while the gate sheds load. PaceRead reports false
 // if the request must be dropped, because gaveUp has returned when its client did so.
 func (g *Gate) PaceRead(gaveUp func() time.Time) bool {
@@ -93,7 +97,14 @@ func (g *Gate) PaceLoop() {
 	}
 }
 
-func (g *Gate) paces() bool { return g != nil && (g.queued.Load() || g.limited.Load()) }
+// paces does not wait for a sample to report a long delay, since that delay would hold the sample back too.
+func (g *Gate) paces() bool {
+	if g == nil {
+		return false
+	}
+	from := g.paceFrom.Load()
+	return g.queued.Load() || g.limited.Load() || from > 0 && time.Since(g.made) > time.Duration(from)
+}
 
 // Abandoned reports whether a request that has not entered the gate is to be dropped, and counts it. That is so if
 // there is a limit, and gaveUp returns when its client has given up.

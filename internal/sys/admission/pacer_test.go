@@ -64,3 +64,28 @@ func TestPaceRead(t *testing.T) {
 		}
 	})
 }
+
+// Connections are paced as soon as a sample is late, and not before.
+func TestLateSampleStartsPacing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := NewGate()
+		for range requestsToSample {
+			ticket, _ := g.TryEnter(1)
+			ticket.Release()
+		}
+		time.Sleep(3 * sampleInterval)
+		synctest.Wait()
+		if g.paces() {
+			t.Error("it paces while samples are in time")
+		}
+		g.mu.Lock()
+		g.mu.timer.Reset(time.Second) // as a full scheduler would
+		g.mu.Unlock()
+		if time.Sleep(sampleInterval + 2*paceDelay); !g.paces() {
+			t.Error("it does not pace while the sample is late")
+		}
+		if time.Sleep(3 * time.Second); g.paces() {
+			t.Error("it still paces when it is idle")
+		}
+	})
+}
