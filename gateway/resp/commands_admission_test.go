@@ -1,6 +1,9 @@
 package resp
 
 import (
+	"time"
+	"runtime"
+	"context"
 	"strings"
 	"testing"
 
@@ -64,5 +67,43 @@ func TestBulkPipelineIsNotRefused(t *testing.T) {
 				t.Fatal(reply, err)
 			}
 		}
+	}
+}
+
+// blockingHandler blocks in every batch until its context ends.
+type blockingHandler struct{ began, ended chan uint64 }
+
+func (h blockingHandler) Serve(ctx context.Context, s *Session, _ []Command) {
+	s.droppable.Store(true)
+	h.began <- s.ID()
+	<-ctx.Done()
+	h.ended <- s.ID()
+	s.Close()
+}
+
+func (blockingHandler) Closed(*Session) {}
+
+// Running commands are ended if their client has closed the connection after waiting, and no others.
+func TestAbandonedCommandsAreDropped(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux tells of a close without a read")
+	}
+	h := blockingHandler{make(chan uint64, 2), make(chan uint64, 2)}
+	server, address := start(t, Config{Handler: h})
+	leaving, staying := dialPeer(t, address), dialPeer(t, address)
+	var ids []uint64
+	for _, p := range []*peer{leaving, staying} {
+		if err := p.send("SET", "a", "1"); err != nil {
+			t.Fatal(err)
+		}
+		ids = append(ids, <-h.began)
+	}
+	time.Sleep(2 * admission.MinPatience)
+	leaving.Close()
+	for deadline := time.Now().Add(time.Minute); len(h.ended) == 0 && time.Now().Before(deadline); time.Sleep(pollInterval) {
+		server.dropAbandoned()
+	}
+	if len(h.ended) != 1 || <-h.ended != ids[0] {
+		t.Error("the commands of the client that has left should end, and only those")
 	}
 }

@@ -173,6 +173,7 @@ func TestClosedLoopIsNeverRefused(t *testing.T) {
 		closedLoop(1024, 6*time.Second, func() {
 			if _, err := s.call(t.Context(), Request{Class: Write}, forever); err != nil {
 				t.Error(err)
+				time.Sleep(forever) // or it would fail again in the same instant
 			}
 		})
 		others.Wait()

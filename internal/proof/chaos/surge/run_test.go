@@ -31,3 +31,15 @@ func TestSurgeVerifiesOrdersOnMemberProcesses(t *testing.T) {
 		t.Errorf("%v\n%s", err, plot)
 	}
 }
+
+// Under overload too, every acknowledged sale has its order and no refused one has.
+func TestRefusedSalesHaveNoEffect(t *testing.T) {
+	report, err := Run(t.Context(), Config{
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Via: []string{viaRedis, viaHTTP},
+		Factors: []float64{3}, Duration: 2 * time.Second, Warmup: time.Millisecond, Connections: 3000, Reconnect: true,
+	})
+	if err != nil || len(report.Sales) != 2 || !report.Sales[0].Verified || !report.Sales[1].Verified {
+		t.Fatalf("%v\n%s", err, report.Text(true))
+	}
+	t.Log(report.Text(false))
+}
