@@ -128,7 +128,7 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
 	collected := *m.collected.Load()
 	needed = m.n.neededMemory()
-	if level = budget.MemoryLevel(m.n.cfg.MaxMemory, needed, m.own.Memory); level < budget.Full {
+	if level = budget.MemoryLevelWithPending(m.n.cfg.MaxMemory, needed, m.n.views.PendingBytes(), m.own.Memory); level < budget.Full {
 		m.fullSince = time.Time{}
 		return needed, level
 	}

@@ -95,6 +95,16 @@ func (s *Set) Table() *Table {
 	return t
 }
 
+// PendingBytes returns the size of the writes that are not committed yet, in all eventual spaces. It does not block.
+func (s *Set) PendingBytes() (bytes int64) {
+	for _, v := range s.table.Load().shared {
+		if v.eventual != nil {
+			bytes += v.eventual.pendingBytes.Load()
+		}
+	}
+	return bytes
+}
+
 func sameSlice(a, b []space.Definition) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }

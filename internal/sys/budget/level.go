@@ -38,6 +38,14 @@ func MemoryLevel(limit, needed int64, was Level) Level {
 	return Normal
 }
 
+// MemoryLevelWithPending is MemoryLevel for a process that also holds so many bytes of acknowledged writes to eventual
+// spaces. Committing them copies them into a partition and a view, and stops at Critical. So that room counts as used
+// up to the level Full. Otherwise they could take the process to Critical, and then stay pending for ever.
+func MemoryLevelWithPending(limit, needed, pending int64, was Level) Level {
+	const copies = 2
+	return max(MemoryLevel(limit, needed, was), min(MemoryLevel(limit, needed+copies*pending, was), Full))
+}
+
 // Disk is the state of a member's file system, in bytes.
 type Disk struct {
 	Free int64

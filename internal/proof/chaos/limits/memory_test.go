@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -46,6 +47,9 @@ func TestMemoryFillsUp(t *testing.T) {
 		}},
 		{"eventual", 1, valueBytes, set(valueBytes)},
 	} {
+		if !strings.Contains(*loads, load.name) {
+			continue
+		}
 		c := s.connect(load.db)
 		acked, refused := s.fill(c, 2*maxMemory()/load.size, load.size, load.command)
 		if len(refused) == 0 {
@@ -78,7 +82,7 @@ func (s *stage) finishJob(key string) {
 func (s *stage) committed(c *redis.Client) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if n, err := c.Wait(ctx, 1, time.Second).Result(); err != nil || n == 0 {
-			return fmt.Errorf("%d replicas: %w", n, err)
+			return errors.Join(fmt.Errorf("%d replicas have the writes", n), err)
 		}
 		return nil
 	}

@@ -36,6 +36,7 @@ const (
 
 var (
 	enabled   = flag.Bool("limits", false, "fill the memory and the disks of members")
+	loads     = flag.String("limits.loads", "values,structures,jobs,scripts,eventual", "the ways in which TestMemoryFillsUp fills the members")
 	memoryMiB = flag.Int("limits.memory", 512, "the memory limit of every member, in MiB")
 )
 
