@@ -1,11 +1,11 @@
 package resp
 
 import (
-	"time"
-	"runtime"
 	"context"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )

@@ -63,10 +63,11 @@ func share(whole, divisor, most int64) int64 {
 }
 
 // OffHeap returns the memory that Pebble takes outside the Go heap in a member with a data directory: both caches,
-// and one more memtable each while a flush is late. It is 0 in a build without cgo.
+// and one more memtable each while a flush is late. That counts twice, because the C allocator keeps about as much
+// again in freed blocks. It is 0 in a build without cgo.
 func (s *Sizes) OffHeap() int64 {
 	if !usesCgo {
 		return 0
 	}
-	return s.StoreCache + s.StoreMemTable + s.LogCache + s.LogMemTable
+	return 2 * (s.StoreCache + s.StoreMemTable + s.LogCache + s.LogMemTable)
 }
