@@ -132,7 +132,7 @@ func (ms *memberSecurity) openGuard(r *Router, wg *sync.WaitGroup) (err error) {
 }
 
 func (ms *memberSecurity) answerOn(nc net.Conn, s *rpc.Server) {
-	client := &portClient{name: admission.Host(fmt.Sprint(nc.RemoteAddr()))}
+	client := &portClient{name: admission.Host(nc.RemoteAddr().String())}
 	if peer, secured := nc.(*wire.Peer); secured {
 		if who, ok := peer.Client.(*access.Who); ok {
 			client = &portClient{name: who.User(), user: true}

@@ -139,23 +139,23 @@ func (s *Sales) write(b *strings.Builder, verbose bool) {
 		if x.Normal {
 			normal = "yes"
 		}
-		t.add("times capacity", "%g", x.Factor)
-		t.add("scheduled/s", "%.0f", x.Scheduled)
-		t.add("offered/s", "%.0f", x.Offered)
-		t.add("goodput/s", "%.0f", x.Goodput)
-		t.add("goodput / capacity", "%.2f", x.Ratio)
-		t.add("goal", "%s", goal)
-		t.add("refused", "%d", x.Refused)
-		t.add("timed out", "%d", x.TimedOut)
-		t.add("other errors", "%d", x.Failed)
-		t.add("not sent", "%d", x.NotSent)
-		t.add("successes p50 / p99 ms", "%.1f / %.1f", x.SuccessP50, x.SuccessP99)
-		t.add("refusals p99 ms", "%.1f", x.RefusalP99)
-		t.add("generator lag p99 ms", "%.1f", x.LagP99)
-		t.add("committed unacknowledged", "%d", x.Unacknowledged)
+		t.addf("times capacity", "%g", x.Factor)
+		t.addf("scheduled/s", "%.0f", x.Scheduled)
+		t.addf("offered/s", "%.0f", x.Offered)
+		t.addf("goodput/s", "%.0f", x.Goodput)
+		t.addf("goodput / capacity", "%.2f", x.Ratio)
+		t.addf("goal", "%s", goal)
+		t.addf("refused", "%d", x.Refused)
+		t.addf("timed out", "%d", x.TimedOut)
+		t.addf("other errors", "%d", x.Failed)
+		t.addf("not sent", "%d", x.NotSent)
+		t.addf("successes p50 / p99 ms", "%.1f / %.1f", x.SuccessP50, x.SuccessP99)
+		t.addf("refusals p99 ms", "%.1f", x.RefusalP99)
+		t.addf("generator lag p99 ms", "%.1f", x.LagP99)
+		t.addf("committed unacknowledged", "%d", x.Unacknowledged)
 		t.addHealth(x.Health)
-		t.add("normal "+recoveryDelay.String()+" later", "%s", normal)
-		t.add("p99 ms then", "%.1f", x.After.SuccessP99)
+		t.addf("normal "+recoveryDelay.String()+" later", "%s", normal)
+		t.addf("p99 ms then", "%.1f", x.After.SuccessP99)
 	}
 	t.write(b)
 	c.writeDetails(b, "at capacity", verbose)
@@ -174,17 +174,17 @@ func writeNeighbours(b *strings.Builder, neighbours []*Neighbour, verbose bool) 
 	fmt.Fprintf(b, "\na polite client with %d requests a second, beside %d greedy connections\n", politeRate, greedyConnections)
 	var t table
 	for _, n := range neighbours {
-		t.add("greedy client", "%s", n.Kind)
-		t.add("alone p50 / p99 ms", "%.1f / %.1f", n.Alone.SuccessP50, n.Alone.SuccessP99)
-		t.add("beside p50 / p99 ms", "%.1f / %.1f", n.Beside.SuccessP50, n.Beside.SuccessP99)
-		t.add("goal: p99 ms, no error", "%g %s", n.GoalMillis, verdict(n.Beside.SuccessP99 <= n.GoalMillis && n.Beside.unsuccessful() == 0))
-		t.add("polite missed deadline", "%d of %d", n.Missed, n.Beside.Succeeded+n.Beside.unsuccessful())
-		t.add("polite refused", "%d", n.Beside.Refused)
-		t.add("polite other errors", "%d", n.Beside.unsuccessful()-n.Beside.Refused)
-		t.add("generator lag p99 ms", "%.1f", n.Beside.LagP99)
-		t.add("greedy successes/s", "%.1f", n.Greedy.Goodput)
-		t.add("greedy refused", "%d", n.Greedy.Refused)
-		t.add("greedy other errors", "%d", n.Greedy.unsuccessful()-n.Greedy.Refused)
+		t.addf("greedy client", "%s", n.Kind)
+		t.addf("alone p50 / p99 ms", "%.1f / %.1f", n.Alone.SuccessP50, n.Alone.SuccessP99)
+		t.addf("beside p50 / p99 ms", "%.1f / %.1f", n.Beside.SuccessP50, n.Beside.SuccessP99)
+		t.addf("goal: p99 ms, no error", "%g %s", n.GoalMillis, verdict(n.Beside.SuccessP99 <= n.GoalMillis && n.Beside.unsuccessful() == 0))
+		t.addf("polite missed deadline", "%d of %d", n.Missed, n.Beside.Succeeded+n.Beside.unsuccessful())
+		t.addf("polite refused", "%d", n.Beside.Refused)
+		t.addf("polite other errors", "%d", n.Beside.unsuccessful()-n.Beside.Refused)
+		t.addf("generator lag p99 ms", "%.1f", n.Beside.LagP99)
+		t.addf("greedy successes/s", "%.1f", n.Greedy.Goodput)
+		t.addf("greedy refused", "%d", n.Greedy.Refused)
+		t.addf("greedy other errors", "%d", n.Greedy.unsuccessful()-n.Greedy.Refused)
 		t.addHealth(n.Health)
 	}
 	t.write(b)
@@ -217,7 +217,7 @@ type table struct {
 	cells map[string][]string
 }
 
-func (t *table) add(row, format string, args ...any) {
+func (t *table) addf(row, format string, args ...any) {
 	if t.cells == nil {
 		t.cells = map[string][]string{}
 	}
@@ -228,8 +228,8 @@ func (t *table) add(row, format string, args ...any) {
 }
 
 func (t *table) addHealth(h Health) {
-	t.add("elections (terms)", "%d (%d to %d)", h.elections(), h.TermsBefore, h.TermsAfter)
-	t.add("failed probes", "%d of %d", h.FailedProbes, h.Probes)
+	t.addf("elections (terms)", "%d (%d to %d)", h.elections(), h.TermsBefore, h.TermsAfter)
+	t.addf("failed probes", "%d of %d", h.FailedProbes, h.Probes)
 }
 
 func (t *table) write(b *strings.Builder) {

@@ -109,7 +109,8 @@ func (c *cluster) seller(ctx context.Context, via string) (*generator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g, g.awaitMembers(ctx)
+	err = g.awaitMembers(ctx)
+	return g, err
 }
 
 func (c *cluster) scriptSeller(ctx context.Context) (*generator, error) {

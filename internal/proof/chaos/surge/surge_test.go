@@ -81,8 +81,8 @@ func TestOpenLoopKeepsItsRateWithinThePool(t *testing.T) {
 
 // A tally leaves out the warm-up, counts late replies as timeouts, and does not count unsent requests as offered.
 func TestTallyCountsEachRequestOnce(t *testing.T) {
-	at := func(o outcome, text string, due, latency time.Duration) sample {
-		return sample{reply: reply{o, text}, due: due * ms, latency: latency * ms}
+	at := func(o outcome, text string, due, latency int) sample {
+		return sample{reply: reply{o, text}, due: time.Duration(due) * ms, latency: time.Duration(latency) * ms}
 	}
 	got := tally([]sample{
 		at(succeeded, "", 99, 1), at(succeeded, "", 100, 10), at(succeeded, "", 600, 20), at(succeeded, "", 700, 30), at(succeeded, "", 1100, 1),
