@@ -17,8 +17,10 @@ func overloaded(v *View, m *Member) Alarm {
 		return Alarm{}
 	}
 	a := m.sample.Admission
-	says := fmt.Sprintf("%s gets more requests than it can answer before their callers give up, and refuses the excess without effect. %s",
-		m.Name, resourceTexts[a.Resource])
+	says := fmt.Sprintf("%s gets more requests than it can answer before their callers give up, and refuses the excess without effect.", m.Name)
+	if text, known := resourceTexts[a.Resource]; known {
+		says += " " + text
+	}
 	if a.Busiest != "" {
 		says += fmt.Sprintf(" The busiest client is %s, with %.0f%% of its time.", a.Busiest, 100*a.BusiestShare)
 	}
