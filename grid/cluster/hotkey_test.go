@@ -15,7 +15,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // turnstile is an Invoker that increments the entry at the call's key and responds with the new
@@ -312,12 +311,10 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 		var got numbers
 		other := NewRouter(RouterConfig{Topology: topology{&x.n.controlPlane}, Self: x.n.name, Local: x.n})
 		defer other.Close()
-		// These are a port's calls, which have passed admission control. It would let such a burst in by steps.
-		admitted := hosting.WithOptions(t.Context(), hosting.Options{Uncounted: true})
 		for i := range rpc.MaxLine {
 			r := []*Router{x.r, other}[i%2] // no client has so many requests open in one partition
 			x.wg.Go(func() {
-				n, err := pass(admitted, r, "hot")
+				n, err := pass(t.Context(), r, "hot")
 				if err != nil {
 					t.Error(err)
 				}

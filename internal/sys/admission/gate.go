@@ -131,6 +131,7 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 		g.countGiveUpLocked(began, began)
 		return Ticket{}, ErrRefused
 	}
+	g.raiseCeilingIfIdle()
 	ticket, w, err := g.enqueue(r)
 	if w == nil {
 		return ticket, err

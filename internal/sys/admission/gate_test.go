@@ -183,7 +183,7 @@ func TestClosedLoopIsNeverRefused(t *testing.T) {
 	})
 }
 
-// Requests that are slow without saturating anything wait only while the gate first lets more of them in.
+// Requests that are slow without saturating anything never wait.
 func TestLatencyAloneSetsNoLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := NewGate()
@@ -195,7 +195,7 @@ func TestLatencyAloneSetsNoLimit(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
 			ticket.Release()
 		})
-		if status := g.Status(); status.Waits > 1024 || status.Waited > 1024*2*sampleInterval || status.Limit != 0 {
+		if status := g.Status(); status.Waits != 0 || status.Limit != 0 {
 			t.Errorf("%+v", status)
 		}
 	})
