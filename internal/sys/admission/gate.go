@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"errors"
 	"math/bits"
 	"sync"
 	"sync/atomic"
@@ -131,8 +132,10 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 		g.countGiveUpLocked(began, began)
 		return Ticket{}, ErrRefused
 	}
-	g.raiseCeilingIfIdle()
-	ticket, w, err := g.enqueue(r)
+	ticket, w, err := g.enqueue(r, unprobed)
+	if errors.Is(err, errProbe) {
+		ticket, w, err = g.enqueue(r, probeScheduler())
+	}
 	if w == nil {
 		return ticket, err
 	}
@@ -160,8 +163,8 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 	return Ticket{}, ErrRefused
 }
 
-// enqueue admits a request, refuses it, or returns its waiter.
-func (g *Gate) enqueue(r *Request) (Ticket, *waiter, error) {
+// enqueue admits a request, refuses it, or returns its waiter. It may return errProbe if scheduler is unprobed.
+func (g *Gate) enqueue(r *Request, scheduler schedulerState) (Ticket, *waiter, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, slots, running, q := time.Now(), slotsOf(r.Commands), g.running(), &g.mu.queue
@@ -171,6 +174,9 @@ func (g *Gate) enqueue(r *Request) (Ticket, *waiter, error) {
 	if r.Age > maxAge && !r.Patient && g.mu.shedding.active(now) {
 		g.countRefusalLocked(now)
 		return Ticket{}, nil, ErrRefused
+	}
+	if err := g.raiseCeilingLocked(running, scheduler); err != nil {
+		return Ticket{}, nil, err
 	}
 	limit := g.mu.limiter.slots()
 	f := q.flow(flowKey{r.Client, r.Class, r.Patient})

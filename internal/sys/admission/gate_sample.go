@@ -21,21 +21,6 @@ func (g *Gate) startSamplingLocked(now time.Time) {
 	g.setThresholdLocked()
 }
 
-// raiseCeilingIfIdle spares a burst the wait for the next sample, if the scheduler has next to nothing queued.
-func (g *Gate) raiseCeilingIfIdle() {
-	if g.running() < max(firstCeiling, g.threshold.Load()) || g.paces() {
-		return
-	}
-	began := time.Now()
-	if runtime.Gosched(); time.Since(began) >= minDelay {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.mu.limiter.ceiling = max(g.mu.limiter.ceiling, 2*g.running())
-	g.setThresholdLocked()
-}
-
 // scheduleSampleLocked sets the timer. Connections are paced until the sample if the last one has seen a long delay,
 // and else once it is late.
 func (g *Gate) scheduleSampleLocked(lastDelay time.Duration) {
