@@ -70,6 +70,10 @@ const (
 	// be exact on them.
 	LevelDecimal Level = 14
 
+	// LevelOrdered lets a space record the commit order of its changes for a sink that writes whole transactions,
+	// and lets a space limit the values of its fields to what the columns of a table can hold.
+	LevelOrdered Level = 15
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelDecimal
+	NewestLevel = LevelOrdered
 )
