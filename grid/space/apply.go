@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -37,6 +38,7 @@ const (
 // was prepared is installed, one change for each entry touched.
 func (p *Partition) Apply(now Time, c *Command) []byte {
 	p.begin(now)
+	p.setCommit(c)
 	if c.Session != 0 {
 		if reply := p.identify(c); reply != nil {
 			return reply
@@ -89,7 +91,7 @@ func (p *Partition) ApplyWith(s *Scratch, now Time, c *Command) []byte {
 // begin makes ready for a command, whatever becomes of it.
 func (p *Partition) begin(now Time) {
 	p.waits.begin()
-	p.mark, p.unread = 0, nil
+	p.mark, p.unread, p.commit.Stamp.Term = 0, nil, 0
 	p.clock = max(p.clock, now)
 }
 
@@ -220,6 +222,9 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 	}
 	if labelled {
 		p.labelEffects(c)
+	}
+	if p.stamped() {
+		p.placeEffects(c)
 	}
 	return OK, -1
 }
@@ -664,7 +669,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 	var ch Change // a literal would be made apart and copied
 	ch.Seq, ch.Space, ch.Key, ch.Previous = p.seq, x.space.def.ID, x.entry.Key, x.before()
 	ch.At, ch.More, ch.Apart, ch.Order, ch.Txn = p.clock, left, p.prep.apart, x.entry.Order, p.prep.txn
-	if x.existed && x.space.def.Shape == ShapeFields {
+	if x.existed && (x.space.def.Shape == ShapeFields || p.stamped() && kindOf(x.old) == KindFields) {
 		ch.Before = x.old.Value()
 	}
 	if source := &x.space.def.Source; source.Number != 0 && !x.byReader {
@@ -672,6 +677,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	if x.label != nil {
 		ch.Extra = x.label.appendField(ch.Extra)
+	}
+	if p.stamped() {
+		ch.Extra = p.appendMark(ch.Extra, x.place)
 	}
 	if !x.exists {
 		ch.Op, ch.Cause, ch.Kind = Removed, x.cause, p.removedKind(x.space, x.old)
@@ -721,11 +729,11 @@ func (p *Partition) expire(limit int) {
 			sp.expired.trim(&sp.def, p.clock)
 		}
 		for limit > 0 {
-			d, order, ok := sp.leases.Min()
+			d, number, ok := sp.leases.Min()
 			if !ok || Time(d) > p.clock {
 				break
 			}
-			r, found := sp.table.ByOrder(order)
+			r, found := sp.table.ByOrder(number)
 			if !found {
 				panic("space: a lease names an entry that is not there")
 			}
@@ -743,6 +751,9 @@ func (p *Partition) expireEntry(sp *entries, r arena.Record) {
 	}
 	if sp.def.Shape == ShapeFields {
 		ch.Before = r.Value()
+	}
+	if p.stamped() {
+		ch.Extra = p.appendMark(nil, order.Place{})
 	}
 	p.log.append(&ch)
 	p.readers.removing(p.seq)

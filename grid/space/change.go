@@ -114,7 +114,7 @@ type Change struct {
 	// Element is the ID of the element, if Op.OfElements.
 	Element []byte
 	// Before is the value before the change in spaces of fields: nil if there
-	// was none, or if the space is of another shape.
+	// was none, or if the space is of another shape. Fields that an ordered sink gets have it in any space.
 	Before   []byte
 	Attempts int   // claims of the entry that ended without an ack, after the change
 	Stamp    Stamp // of the entry, after the change

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // Command is what a client or the grid asks of one partition. Its operations
@@ -37,6 +38,8 @@ type Command struct {
 	// Parts, if there are any, make the command a one-phase commit: the operations from the first of them on are
 	// for other partitions. See [ApplyOnePhase]. Members accept it from LevelOnePhase on.
 	Parts []Part
+	// Commit is the command's place in the commit order, which a leader sets from LevelOrdered on. Clients leave it zero.
+	Commit order.Stamp
 }
 
 // apart reports whether the changes of c have nothing to do with each other: see
@@ -182,7 +185,9 @@ type Op struct {
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides
-	Label  *Label      // of a write with a key; may be nil
+	// Place says where a write with a key stands in its transaction, from LevelOrdered on. Applications do not need it.
+	Place order.Place
+	Label *Label // of a write with a key; may be nil
 }
 
 // Token is the proof of a claim. Tokens of a partition only grow, over failovers
@@ -271,12 +276,13 @@ const (
 	hasTxn
 	hasTarget
 	hasLabel
+	hasPlace
 	hasEnd
 )
 
 // Append appends the binary form of c, which DecodeCommand reads.
 func (c *Command) Append(dst []byte) []byte {
-	dst = append(dst, commandFormat)
+	dst = append(AppendStamped(dst, c.Commit, nil), commandFormat)
 	var flags byte
 	if c.Session != 0 {
 		flags |= 1
@@ -332,6 +338,7 @@ func (o *Op) append(dst []byte) []byte {
 	set(hasTxn, o.Txn != TxnID{})
 	set(hasTarget, o.Target != 0)
 	set(hasLabel, o.Label != nil)
+	set(hasPlace, o.Place.Write != 0)
 	dst = append(dst, byte(o.Code))
 	dst = binary.AppendUvarint(dst, has)
 	dst = append(dst, byte(o.Mode)<<4|byte(o.Kind), byte(o.Flags))
@@ -379,6 +386,9 @@ func (o *Op) append(dst []byte) []byte {
 	if has&hasLabel != 0 {
 		dst = o.Label.append(dst)
 	}
+	if has&hasPlace != 0 {
+		dst = o.Place.Append(dst)
+	}
 	return dst
 }
 
@@ -403,15 +413,22 @@ func DecodeCommand(c *Command, b []byte) error { return decodeCommand(c, b, fals
 // decodeCommand is DecodeCommand. With ofCommit, b is a part of a one-phase commit, which has the limit of a commit
 // although it may lack the OpPrepare.
 func decodeCommand(c *Command, b []byte, ofCommit bool) error {
-	if len(b) > MaxCommandBytes {
+	d := decoder{b: b}
+	var commit order.Stamp
+	if len(b) > 0 && b[0] == stampedFormat {
+		d.u8()
+		if commit = d.stamp(); commit.Term == 0 {
+			d.fail()
+		}
+	}
+	if len(d.b) > MaxCommandBytes {
 		return &Error{Code: CodeTooLarge, Detail: "command", Hint: "split it"}
 	}
 	ops, parts := c.Ops[:0], c.Parts[:0]
 	if cap(ops) > maxScratchOps {
 		ops = nil
 	}
-	*c = Command{}
-	d := decoder{b: b}
+	*c = Command{Commit: commit}
 	if v := d.u8(); v != commandFormat {
 		return &Error{Code: CodeInvalid, Detail: "command of an unknown format"}
 	}
@@ -502,6 +519,11 @@ func (d *decoder) op(o *Op) {
 	}
 	if has&hasLabel != 0 {
 		o.Label = d.label()
+	}
+	if has&hasPlace != 0 {
+		if o.Place = d.place(); o.Place.Write == 0 {
+			d.fail()
+		}
 	}
 	if o.Mode > ModeUpdate || o.Kind > KindFields || has >= hasEnd {
 		d.fail()

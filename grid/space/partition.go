@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
 )
 
@@ -68,6 +69,8 @@ type applied struct {
 	prep   *prepared // scratch of Apply
 	mark   uint64    // of the last command, if it was an OpDigest
 	unread error     // why the last command could not be read
+	// commit is the mark of the command that is being applied. The Term of its stamp is 0 if it has none.
+	commit order.Mark
 }
 
 // Position is a place in one history.

@@ -65,7 +65,7 @@ func (p *Partition) preparePlain(o *Op, x *effect) bool {
 		}
 		x.entry.Order, x.entry.Attempts = x.old.Order(), int(x.old.Extra())
 	}
-	x.space, x.exists = sp, true
+	x.space, x.exists, x.place = sp, true, o.Place
 	x.entry.Key, x.entry.Kind, x.entry.Value, x.entry.Deadline = o.Key, o.Kind, o.Value, deadline
 	return true
 }

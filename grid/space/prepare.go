@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -29,6 +30,7 @@ type prepared struct {
 	checked  int    // changes and prepared entries that they went through
 	edits    []msgp.FieldEdit
 	reply    []byte
+	marked   []byte // the numbered fields of the last change with a mark
 	standIn  arena.StandIn
 	// responses back the entries of OpRespond.
 	responses []Entry
@@ -77,6 +79,7 @@ type effect struct {
 	claimed  Time   // the end of the claim that the command makes, or 0
 	token    Token  // of that claim, once installed
 	label    *Label // for its change; may be nil
+	place    order.Place
 
 	replaced  bool          // the command has overwritten or removed the stored value
 	elements  *elementEdits // if it has changed the elements of the structure that it leaves
@@ -132,6 +135,9 @@ func (e *effect) before() Seq {
 }
 
 func (e *effect) write(kind Kind, value []byte) {
+	if e.dirty && !e.exists {
+		e.place.Deleted = max(e.place.Deleted, 1)
+	}
 	e.entry.Kind, e.entry.Value, e.entry.Version = kind, value, unnumbered
 	e.exists, e.dirty, e.cause = true, true, NoCause
 	e.replaced, e.elements, e.privateUntil = true, nil, 0

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // A transaction over several partitions is prepared in each, decided in one of
@@ -110,6 +111,7 @@ type preparedTxn struct {
 	guards []guard
 	steps  []stepWrite // if there are any, they are installed instead of keys, which have their result
 	bytes  int
+	stamp  order.Stamp // of the command that prepared it; may be zero
 }
 
 // preparedKey is a key that a transaction has locked and what becomes of it.
@@ -127,6 +129,7 @@ type preparedKey struct {
 	deadline Time
 	value    []byte
 	label    *Label
+	place    order.Place // zero unless the transaction has a stamp
 }
 
 // guard is a filter that nothing may come to match before the outcome.
@@ -262,6 +265,9 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 		return CodeLocked, 0
 	}
 	t.id, t.home, t.until, t.asks = o.Txn, o.Home, Time(o.Target), p.clock.Add(lease)
+	if len(t.keys) > 0 { // the stamp is stored with them
+		t.stamp = c.Commit
+	}
 	p.addTxn(t)
 	p.prep.clearVersions()
 	p.prep.results[0].Count = len(t.keys)
@@ -292,6 +298,9 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 		k.write = x.real() || x.dirty && p.prep.stepped // a step may write what a later one removes
 		if k.write {
 			k.exists, k.kind, k.cause = x.exists, x.entry.Kind, x.cause
+		}
+		if p.stamped() {
+			k.place = x.place
 		}
 		if k.write && k.exists {
 			k.value = x.keptValue()
@@ -398,7 +407,7 @@ func (p *Partition) stage(t *preparedTxn) {
 		if code != OK || e.before() != k.version || e.hidden && k.claim == 0 {
 			panic("space: an entry changed under the lock of a transaction")
 		}
-		e.label = k.label
+		e.label, e.place = k.label, k.place
 		if k.claim != 0 {
 			if e.hidden { // after a cold start the lock is all that is left of the claim
 				e.ends, e.hidden = k.claim, false

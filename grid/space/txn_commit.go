@@ -103,6 +103,9 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 	for i := range c.Ops {
 		o := &c.Ops[i]
 		k := preparedKey{space: o.Space, key: o.Key, write: true, label: o.Label}
+		if p.stamped() {
+			k.place = o.Place
+		}
 		switch o.Code {
 		case OpCheck, OpPrepare:
 			continue
@@ -145,7 +148,7 @@ func (p *Partition) installSteps(steps []stepWrite) {
 		k := &steps[i]
 		if sp := p.space(k.space); sp != nil { // a dropped space takes its writes with it
 			e, _, _ := p.reach(sp, k.key)
-			e.label = k.label // a step is one transaction, which has one label for each key
+			e.label, e.place = k.label, k.place // a step is one transaction, which has one label for each key
 			p.stageStep(e, k)
 		}
 		if k.last {

@@ -172,7 +172,7 @@ func validateParticipants(c *Command, to []Participant) (first partFailure) {
 		part, failure := c.Part(i), partFailure{code: CodeUnprepared}
 		if p := to[i].Partition; p != nil {
 			if i > 0 {
-				p.open(to[i].Now)
+				p.open(to[i].Now, c)
 			}
 			failure = to[i].validate(&part)
 			failure.op += start
@@ -190,8 +190,9 @@ func validateParticipants(c *Command, to []Participant) (first partFailure) {
 }
 
 // open begins a command that is known to be no repeat.
-func (p *Partition) open(now Time) {
+func (p *Partition) open(now Time, c *Command) {
 	p.begin(now)
+	p.setCommit(c)
 	p.busy.Add(1)
 	p.catchUp()
 }
@@ -199,6 +200,7 @@ func (p *Partition) open(now Time) {
 // openHome is open for the home. It returns the reply to a repeat, or to an identity that is refused.
 func (p *Partition) openHome(now Time, c *Command) (reply []byte) {
 	p.begin(now)
+	p.setCommit(c)
 	if reply = p.identify(c); reply == nil {
 		settled, _ := decodeSettled(c.Ops[0].Value, make([]TxnID, 0, MaxSettled))
 		for _, id := range settled {
@@ -309,7 +311,7 @@ func (p *Partition) applyDecided(now Time, b []byte) (reply []byte, err error) {
 	if home {
 		keeps = p.openHome(now, c) == nil && Code(reply[0]) != CodeArchived
 	} else {
-		p.open(now)
+		p.open(now, c)
 	}
 	x := []Participant{{Partition: p}}
 	if x[0].validate(c).code == OK && flags&decidedCommitted != 0 {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // outcome is what a home partition keeps of a transaction.
@@ -222,7 +223,8 @@ const (
 	keyAcked   = 1 << 3 // the number of the claim follows the value
 	keyOfStep  = 1 << 4 // it is a write of a step, and no lock
 	keyLast    = 1 << 5 // of its step
-	keyLabel   = 1 << 6 // a label comes last
+	keyLabel   = 1 << 6 // a label follows
+	keyOrdered = 1 << 7 // the transaction's commit stamp and the key's place come last
 )
 
 func (t *preparedTxn) append(dst []byte) []byte {
@@ -231,10 +233,10 @@ func (t *preparedTxn) append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, v)
 	}
 	for i := range t.keys {
-		dst = t.keys[i].append(dst, 0)
+		dst = t.keys[i].append(dst, 0, t.stamp)
 	}
 	for i := range t.steps {
-		dst = t.steps[i].append(dst, keyOfStep|boolByte(t.steps[i].last)*keyLast)
+		dst = t.steps[i].append(dst, keyOfStep|boolByte(t.steps[i].last)*keyLast, t.stamp)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(t.guards)))
 	for i := range t.guards {
@@ -245,9 +247,9 @@ func (t *preparedTxn) append(dst []byte) []byte {
 	return dst
 }
 
-func (k *preparedKey) append(dst []byte, flags byte) []byte {
+func (k *preparedKey) append(dst []byte, flags byte, stamp order.Stamp) []byte {
 	flags |= boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
-	dst = append(dst, flags|boolByte(k.label != nil)*keyLabel, byte(k.kind), byte(k.cause))
+	dst = append(dst, flags|boolByte(k.label != nil)*keyLabel|boolByte(!stamp.IsZero())*keyOrdered, byte(k.kind), byte(k.cause))
 	for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
@@ -258,6 +260,9 @@ func (k *preparedKey) append(dst []byte, flags byte) []byte {
 	}
 	if k.label != nil {
 		dst = k.label.append(dst)
+	}
+	if !stamp.IsZero() {
+		dst = k.place.Append(stamp.Append(dst))
 	}
 	return dst
 }
@@ -278,6 +283,9 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		}
 		if flags&keyLabel != 0 {
 			k.label = d.label()
+		}
+		if flags&keyOrdered != 0 {
+			t.stamp, k.place = d.stamp(), d.place()
 		}
 		if len(k.key) == 0 || len(k.key) > MaxKeyBytes || len(k.value) > MaxValueBytes && !k.kind.IsStructure() || k.kind > KindStream || k.deadline < 0 {
 			d.fail()

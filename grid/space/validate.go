@@ -20,6 +20,9 @@ func (c *Command) Validate() error {
 	if len(c.Ops) == 0 || len(c.Ops) > limit {
 		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a command has 1 to %d operations, not %d", limit, len(c.Ops))}
 	}
+	if !c.Commit.IsZero() {
+		return &Error{Code: CodeInvalid, Detail: "a command with a commit stamp", Hint: "leave that to the leader"}
+	}
 	if len(c.Parts) > 0 {
 		return c.validateParts()
 	}
