@@ -32,6 +32,9 @@
 // key are parked behind it, a command whole; everything else flows. [DeadLetters]
 // shows and settles them.
 //
+// With [Config].Ordering, an [OrderedSink] gets the transactions of all partitions in commit order instead, from
+// the pump of one member.
+//
 // A sink that is behind, refuses something, is away or makes others wait raises an
 // [Alarm]: one line in the log when it begins, one when it ends, and a word in the
 // [Status].

@@ -40,6 +40,7 @@ type feed struct {
 	notified atomic.Int64
 
 	asked   asked     // by others than the loop
+	told    told      // by the host of an ordered sink
 	queued  bool      // in the pump's ready list
 	since   time.Time // when its changes began to gather there; zero: it is not to wait
 	removed bool      // no longer the pump's: only to be cleaned up

@@ -29,6 +29,13 @@ func (p *Pump) run(ctx context.Context) {
 		if len(feeds) > 0 {
 			p.round(ctx, feeds)
 			p.end()
+		}
+		again := len(feeds) > 0
+		if p.cfg.Ordering != nil {
+			due, wait := p.stepStream(ctx)
+			again, pause = again || due, sooner(pause, wait)
+		}
+		if again {
 			continue
 		}
 		if p.sent != nil {
@@ -167,7 +174,7 @@ func (p *Pump) round(ctx context.Context, feeds []*feed) {
 			stepped = true
 			p.stepResync(ctx, f)
 			left = append(left, f)
-		case f.state == Following:
+		case f.state == Following && p.cfg.Ordering == nil:
 			switch p.gather(f, &limit) {
 			case gathered:
 				p.next.fed = append(p.next.fed, f)
@@ -188,6 +195,9 @@ func (p *Pump) round(ctx context.Context, feeds []*feed) {
 // look brings a feed up to date with its partition and reports whether there
 // may be something to do for it now.
 func (p *Pump) look(f *feed) bool {
+	if p.cfg.Ordering != nil {
+		p.heedHost(f)
+	}
 	now := p.cfg.Now()
 	came := now
 	if at := f.notified.Swap(0); at != 0 {
@@ -279,7 +289,10 @@ func (p *Pump) fence(ctx context.Context, f *feed) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	f.epoch = d.Epoch
+	f.epoch, f.told = d.Epoch, told{}
+	if p.stream != nil {
+		p.stream.synced = false
+	}
 	if err != nil {
 		return p.refusedLocked(f, err)
 	}
@@ -454,14 +467,11 @@ func (p *Pump) wanted(changes []space.Change) ([]space.Change, error) {
 		i += len(command)
 		from := len(kept)
 		for j := range command {
-			wants := command[j].Op == space.Dropped
-			if !wants {
-				var err error
-				if wants, err = p.cfg.Wants(command[j].Space); err != nil {
-					return nil, err
-				}
+			wants, err := p.wants(&command[j])
+			if err != nil {
+				return nil, err
 			}
-			if wants && (p.cfg.Keeps == nil || p.cfg.Keeps(&command[j])) {
+			if wants {
 				kept = append(kept, command[j])
 			}
 		}

@@ -44,6 +44,8 @@ type Config struct {
 	// EveryChange hands every single change to the sink, instead of folding those
 	// of one key within a batch.
 	EveryChange bool
+	// Ordering, if not nil, has the sink fed with whole transactions in commit order.
+	Ordering *Ordering
 	// BatchChanges and BatchBytes bound a batch; defaults DefaultBatchChanges and
 	// DefaultBatchBytes. A single command beyond them is a batch of its own.
 	BatchChanges int
@@ -138,6 +140,7 @@ type Pump struct {
 	}
 
 	// What follows belongs to the loop.
+	stream  *stream // nil unless this member is the host of an ordered sink
 	folder  *folder
 	next    *handover   // what is gathered
 	sent    *handover   // what the sink writes; nil: nothing

@@ -91,6 +91,10 @@ type Target struct {
 // Batch is what a sink gets in one transaction: sections of different partitions.
 type Batch struct {
 	Sections []Section
+	// Ordered is set only for an [OrderedSink]. The batch then has whole transactions of all partitions, and each change
+	// has a mark with its transaction's number in the batch. The sink decides by itself what becomes a dead letter.
+	// A section's Changes may lie beyond Through. The sink records those, and skips them if they come again.
+	Ordered bool
 }
 
 // Changes returns the number of changes in the batch.

@@ -2,6 +2,7 @@ package datapump
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -110,6 +111,9 @@ func (p *Pump) Status() Status {
 		trouble := c.err
 		if trouble == nil {
 			trouble = f.owed.err
+		}
+		if _, outdated := errors.AsType[*OutdatedError](trouble); outdated && s.Err != nil {
+			trouble = nil // it only says why a resync is due, and would hide what stops that
 		}
 		each := cmp.Or(is.ChangeBytes, uint64(p.mu.meanBytes))
 		age := f.lag.age(now)

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -85,6 +86,7 @@ type Tx struct {
 	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
 	bytes   int
+	writes  uint32 // calls that have written or removed an entry
 	// messages are published after the commit.
 	messages txMessages
 	// conflict is set once the read set is known to be stale.
@@ -108,6 +110,7 @@ type txEntry struct {
 	present bool          // it exists after the transaction's own writes
 	written bool          // the transaction wrote or removed it
 	lease   time.Duration // requested by the write
+	place   order.Place   // of the write among those of the transaction
 
 	dropped bool // it was written, and the write was taken back: entry is not the stored one
 	// speculative means that the entry was read from the uncommitted writes of a preceding
@@ -350,6 +353,7 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 		tx.bytes -= len(x.entry.Value)
 	}
 	tx.bytes += len(e.Value)
+	tx.placeWrite(x)
 	x.entry, x.present, x.written, x.elements = e, true, true, nil
 }
 
@@ -387,6 +391,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 		return Entry{}, ErrWrongKind // the caller would not get the elements
 	}
 	taken := x.entry
+	tx.placeRemoval(x)
 	x.elements = nil
 	x.entry, x.present, x.written, x.deleted = Entry{Key: taken.Key}, false, true, deleted
 	return taken, nil

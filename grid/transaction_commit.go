@@ -63,9 +63,11 @@ func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, 
 		add(tx.queries[i].partition, tx.queries[i].check())
 	}
 	var ops []space.Op
+	placed := tx.sendsPlaces()
 	for _, x := range tx.order {
 		p := tx.g.partitionOf(x.key.space, x.entry.Key)
-		ops = x.appendOps(ops[:0], writes)
+		ops = x.appendWrite(x.appendCheck(ops[:0], writes), writes)
+		x.setPlace(ops, placed)
 		for _, op := range ops {
 			add(p, op)
 			if home < 0 && op.Code != space.OpCheck && op.Code != space.OpCheckValue {
@@ -83,11 +85,6 @@ func (q *txQuery) check() space.Op {
 
 // acks reports whether the transaction acknowledges a claim on the entry.
 func (x *txEntry) acks() bool { return x.token != Token{} }
-
-// appendOps appends the entry's read check and, if writes is set, its write.
-func (x *txEntry) appendOps(ops []space.Op, writes bool) []space.Op {
-	return x.appendWrite(x.appendCheck(ops, writes), writes)
-}
 
 // appendCheck appends the entry's read check or, if writes is set, the ack of its claim.
 func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {

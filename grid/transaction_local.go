@@ -97,8 +97,11 @@ func (tx *Tx) command(writes bool) []space.Op {
 	for i := range tx.queries {
 		ops = append(ops, tx.queries[i].check())
 	}
+	placed := tx.sendsPlaces()
 	for _, x := range tx.order {
+		first := len(ops)
 		ops = x.appendWrite(ops, writes)
+		x.setPlace(ops[first:], placed)
 	}
 	if writes {
 		return tx.appendMessages(ops)

@@ -17,6 +17,9 @@ type mergedCommit struct {
 	parts map[space.PartitionID]*mergedPart
 	// steps has the step of its partition in which each key was last written, or 0 if it was only checked.
 	steps map[txnKey]int
+	// txns is the number of transactions so far, as the places of writes count them. One that is added may
+	// itself be several.
+	txns uint32
 }
 
 // mergedPart is the share of one partition.
@@ -33,6 +36,7 @@ func newMergedCommit() *mergedCommit {
 // add appends the parts of the transaction with the given number. They have only checks, writes, takes,
 // operations on structures and OpStep.
 func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
+	first := m.txns
 	for p := range splitAtSteps(parts) {
 		part := m.parts[p.Partition]
 		if part == nil {
@@ -46,7 +50,7 @@ func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
 		for i := range p.Ops {
 			o := &p.Ops[i]
 			if opWrites(*o) {
-				part.writes, part.writers = append(part.writes, *o), append(part.writers, number)
+				part.writes, part.writers = append(part.writes, m.renumbered(*o, first)), append(part.writers, number)
 				m.steps[keyOfOp(o)] = part.step
 			} else if _, used := m.steps[keyOfOp(o)]; !used {
 				part.checks = append(part.checks, *o)
@@ -54,6 +58,15 @@ func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
 			}
 		}
 	}
+}
+
+// renumbered returns a write whose transaction is counted from first.
+func (m *mergedCommit) renumbered(o space.Op, first uint32) space.Op {
+	if o.Place.Write != 0 {
+		o.Place.Txn += first
+		m.txns = max(m.txns, o.Place.Txn+1)
+	}
+	return o
 }
 
 // build returns the parts of the commit. The home comes first: it is the partition with the most writes,

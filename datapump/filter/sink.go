@@ -79,9 +79,12 @@ func (f *Filtered) name(c *space.Change) (string, error) {
 
 // Apply hands on what passes. The batch itself stays as it is.
 func (f *Filtered) Apply(ctx context.Context, b *datapump.Batch) error {
-	out := datapump.Batch{Sections: make([]datapump.Section, len(b.Sections))}
+	out, section := datapump.Batch{Sections: make([]datapump.Section, len(b.Sections)), Ordered: b.Ordered}, f.section
+	if b.Ordered {
+		section = f.orderedSection
+	}
 	for i := range b.Sections {
-		if err := f.section(&out.Sections[i], &b.Sections[i]); err != nil {
+		if err := section(&out.Sections[i], &b.Sections[i]); err != nil {
 			return &datapump.PartitionError{Partition: b.Sections[i].Partition, Err: err}
 		}
 	}

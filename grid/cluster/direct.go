@@ -219,8 +219,11 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	if p == nil || !d.writes {
 		return false
 	}
-	state := d.node.control.State()
+	state, ordered := d.node.control.State(), d.node.order.spaces()
 	for i := range ops {
+		if ordered.has(ops[i].Space) {
+			return false // only the regular path gives it a commit stamp
+		}
 		if state.PartitionOf(ops[i].Space, ops[i].Key) != id {
 			return false // the regular path's admission check decides, and reports why
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -27,6 +28,7 @@ type raftGroup struct {
 	ctx     context.Context     // ends when the replica closes
 	control *Control            // the member's copy of the control state
 	staying func(MemberID) bool // see localNode.staying
+	order   *commitOrder
 
 	fsm    *groupFSM
 	group  *replica.Group
@@ -130,17 +132,38 @@ func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submissio
 	if len(subs) == 0 {
 		return nil
 	}
+	needs, err := h.stampNeeds(ctx, l, subs)
+	if err != nil {
+		return slices.Repeat([]Outcome{{Err: err}}, len(subs))
+	}
 	size := 0
 	for i := range subs {
 		size += len(subs[i].Command) + stampBytes
 	}
 	room := stampBuffers.Get().(*[]byte)
-	buf := slices.Grow((*room)[:0], size)
-	now := time.Now()
-	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{}), submitted: now}
+	w := &outcomeCollector{outs: make([]Outcome, len(subs)), left: len(subs), done: make(chan struct{}), submitted: time.Now()}
+	buf := h.enqueue(slices.Grow((*room)[:0], size), l, subs, needs, w)
+	outs := w.wait(ctx)
+	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
+		stampBuffers.Put(room)
+	}
+	return outs
+}
+
+// enqueue appends the commands to buf in their log format, and queues them for the log. needs is the result of
+// stampNeeds.
+func (h *raftGroup) enqueue(buf []byte, l *leadership, subs []Submission, needs []stampNeed, w *outcomeCollector) []byte {
+	if needs != nil {
+		l.stamps.mu.Lock()
+		defer l.stamps.mu.Unlock()
+	}
 	for i := range subs {
+		var commit order.Stamp
+		if needs != nil && needs[i] != noStamp {
+			commit = l.nextLocked(h.id)
+		}
 		at := len(buf)
-		buf = l.appendStamped(buf, &subs[i], now)
+		buf = l.appendStamped(buf, &subs[i], w.submitted, commit)
 		h.group.SubmitFor(w, buf[at:len(buf):len(buf)], func(reply []byte, err error) {
 			err = h.translate(err)
 			if err == nil && len(reply) == 0 {
@@ -152,11 +175,7 @@ func (h *raftGroup) propose(ctx context.Context, l *leadership, subs []Submissio
 			w.finish(i, out)
 		})
 	}
-	outs := w.wait(ctx)
-	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
-		stampBuffers.Put(room)
-	}
-	return outs
+	return buf
 }
 
 type systemCommand struct {

@@ -63,7 +63,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	h := &groupReplica{
 		raftGroup: raftGroup{
 			id: id, self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), attempt: g.Bootstrap.Attempt,
-			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying,
+			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying, order: &n.order,
 		},
 		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
@@ -232,6 +232,7 @@ type leadership struct {
 	direct    atomic.Pointer[directState] // for callers in this process
 	loadMeter loadMeter
 	hotKeys   hotKeyLeader
+	stamps    stamper
 	flushed   atomic.Uint64 // the sum of the partitions' seqs at the last flush: see view_member.go
 	// definedStale says that a request may have applied a definition after the leaderLoop had applied a newer one.
 	definedStale atomic.Bool

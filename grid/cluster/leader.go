@@ -120,7 +120,7 @@ func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []syste
 func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
 	defer cancel()
-	l := &leadership{term: term}
+	l := &leadership{term: term, stamps: stamper{drawing: make(chan struct{}, 1)}}
 	h.archiver.beginTerm()
 	l.hotKeys = hotKeyLeader{h, l}
 	l.loop = h.newLeaderLoop(l)

@@ -188,6 +188,7 @@ type localNode struct {
 	clocks   partitionClocks
 
 	feeds        memberFeeds
+	order        commitOrder
 	copyThrottle copyThrottle
 	dismissal    removalHandler
 	connectors   connectorPlane
@@ -215,6 +216,7 @@ type localNode struct {
 func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 	n := newNode(cfg)
 	n.feeds.init(cfg.Store, cfg.Sinks)
+	n.order.init(n)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
 	pace.Hurry(n.copyThrottle.urgent)
 	if n.log == nil {

@@ -132,6 +132,8 @@ func (n *localNode) memberCall(ctx context.Context, kind uint8, body []byte) ([]
 		return n.bus.AnswerMember(ctx, body)
 	case rpc.CallPressure:
 		return n.answerPressure(body)
+	case rpc.CallStamp, rpc.CallOffer:
+		return n.order.answer(ctx, kind, body)
 	case rpc.CallClocks:
 		return n.answerClocks(), nil
 	case rpc.CallLevel:

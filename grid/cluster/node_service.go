@@ -192,6 +192,9 @@ func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPar
 	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
 		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	}
+	if h.n.control.State().Level < space.LevelOrdered && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Place.Write != 0 }) {
+		return fmt.Errorf("%w: the places of writes need level %d", ErrUnavailable, space.LevelOrdered)
+	}
 	if err := h.awaitCapacity(ctx, p.ID(), c, size, until); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -56,14 +57,15 @@ func (h *groupReplica) admitOnePhase(ctx context.Context, l *leadership, sub *Su
 	return nil
 }
 
-// appendStamped appends a command in its log format, stamped with the leader's time at now.
-func (l *leadership) appendStamped(dst []byte, sub *Submission, now time.Time) []byte {
+// appendStamped appends a command in its log format, stamped with the leader's time at now, and with a commit stamp
+// unless that is zero.
+func (l *leadership) appendStamped(dst []byte, sub *Submission, now time.Time, commit order.Stamp) []byte {
 	var parts []space.Part
 	if sub.Partition != groupItself {
 		parts = space.PartsOf(make([]space.Part, 0, usualParts), sub.Command)
 	}
 	if len(parts) == 0 {
-		return appendCommand(dst, sub.Partition, l.at(sub.Partition, now), sub.Command)
+		return space.AppendStamped(appendCommand(dst, sub.Partition, l.at(sub.Partition, now), nil), commit, sub.Command)
 	}
 	dst = binary.AppendUvarint(appendCommand(dst, severalPartitions, 0, nil), uint64(sub.Partition))
 	dst = binary.AppendUvarint(dst, uint64(1+len(parts)))
@@ -71,7 +73,7 @@ func (l *leadership) appendStamped(dst []byte, sub *Submission, now time.Time) [
 	for _, part := range parts {
 		dst = binary.AppendVarint(dst, int64(l.at(part.Partition, now)))
 	}
-	return append(dst, sub.Command...)
+	return space.AppendStamped(dst, commit, sub.Command)
 }
 
 // onePhaseScratch is the memory that the apply goroutine reuses for one-phase commits.

@@ -31,6 +31,10 @@ type SinkKind struct {
 	// concurrently. The host moves when its member fails; see SinkSettings.Term. It implies
 	// EveryChange, and needs space.LevelOrigins.
 	Hosted bool
+	// Ordered, if not nil, reports whether a sink with these settings wants the transactions of all partitions whole and
+	// in commit order. It must be quick. From space.LevelOrdered on, Open must then return a datapump.OrderedSink. It does
+	// not apply to a Hosted kind.
+	Ordered func(config string) bool
 	// Check, if not nil, is called on one member before a sink is added or gets new settings, and an
 	// error refuses that. ctx ends after 5 seconds. s has no Refence and no Superseded.
 	Check func(ctx context.Context, s SinkSettings) error
@@ -61,6 +65,10 @@ type SinkSettings struct {
 	// Refence has the sink asked again how far it has come: for sinks that notice by
 	// themselves that what they stand for went away, and may come back with less.
 	Refence func()
+	// Ordered says that the sink is fed in commit order: see SinkKind.Ordered.
+	Ordered bool
+	// ReaderConfig returns the current settings of the reader whose tables the sink writes. It is nil for other sinks.
+	ReaderConfig func() string
 	// Term is the fencing token of a hosted sink, and 0 for others. It is higher each time that the
 	// sink is opened anew. A former host may still be running, so the sink must store the term with
 	// its data, and must not write once a higher one is stored.

@@ -23,6 +23,7 @@ import (
 // leads: one pump for each sink.
 type sinks struct {
 	kinds   map[string]SinkKind
+	order   commitOrder
 	alarms  datapump.AlarmLimits
 	log     *slog.Logger
 	record  *record // the embedded store, for status; may be nil
@@ -52,6 +53,8 @@ type sinkPump struct {
 	def  cluster.Sink
 	sink *openSink
 	pump *datapump.Pump
+	// ordered says that the pump feeds the sink in commit order. A higher level changes that.
+	ordered bool
 }
 
 func newSinks(c *Config, r *record) *sinks {
@@ -93,7 +96,7 @@ func (s *sinks) Define(version uint64, defs []cluster.Sink) {
 		if def.Kind == "" {
 			continue
 		}
-		at := slices.IndexFunc(old, func(p *sinkPump) bool { return p.def.ID == def.ID })
+		at := slices.IndexFunc(old, func(p *sinkPump) bool { return p.def.ID == def.ID && p.ordered == s.Ordered(def) })
 		if at >= 0 && old[at].def == def {
 			fed = append(fed, old[at])
 			continue
@@ -133,7 +136,7 @@ func (p *sinkPump) with(def cluster.Sink) *sinkPump {
 	} else {
 		p.pump.Resume()
 	}
-	return &sinkPump{def: def, sink: p.sink, pump: p.pump}
+	return &sinkPump{def: def, sink: p.sink, pump: p.pump, ordered: p.ordered}
 }
 
 // pauseSoon pauses a pump without waiting for the call that is under way.
@@ -147,7 +150,7 @@ func pauseSoon(p *datapump.Pump) {
 func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	var pump *datapump.Pump // it opens the sink when it first has something for it
 	kind, known := s.kinds[def.Kind]
-	sink := &openSink{elements: kind.Elements}
+	sink, ordering := &openSink{elements: kind.Elements}, s.ordering(def)
 	sink.open = func(ctx context.Context) (datapump.Sink, error) {
 		node := s.node.Load()
 		switch {
@@ -159,7 +162,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 			return openHostClient(node, def, func() { pump.Refence() })
 		}
 		settings := s.settings(node, def)
-		settings.Refence = func() { pump.Refence() }
+		settings.Refence, settings.Ordered, settings.ReaderConfig = func() { pump.Refence() }, ordering != nil, readerConfig(node, def.ID)
 		var err error
 		if sink.writeBack, err = writeBackOf(node.Router().State(), def.ID); err != nil {
 			return nil, err
@@ -168,7 +171,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	}
 	cfg := datapump.Config{
 		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange || kind.Hosted, Logger: s.log, Alarms: s.alarms,
-		Wants: s.notReaderState, Keeps: sink.keeps,
+		Wants: s.notReaderState, Keeps: sink.keeps, Ordering: ordering,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
 	if kind.Hosted {
@@ -195,7 +198,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 			return nil, errors.Join(err, pump.Close())
 		}
 	}
-	return &sinkPump{def: def, sink: sink, pump: pump}, nil
+	return &sinkPump{def: def, sink: sink, pump: pump, ordered: ordering != nil}, nil
 }
 
 // settings returns what a kind is told about a sink, without the callbacks that depend on its pump or
