@@ -87,7 +87,12 @@ func (x *item) refused(err error) error {
 //
 // Afterwards, in a transaction of their own, dead letters are written whose unique values
 // have become free.
+//
+// An ordered batch is written statement by statement instead, and the writer makes the dead letters itself.
 func (w *Writer) Apply(ctx context.Context, b *datapump.Batch) error {
+	if b.Ordered {
+		return w.applyOrdered(ctx, b)
+	}
 	err := w.applyBatch(ctx, b)
 	if _, partly := errors.AsType[*datapump.PartlyRefusedError](err); err != nil && !partly {
 		return err

@@ -53,6 +53,15 @@ func (a *array) addBytes(b []byte) {
 	a.end(append(a.begin(), b...))
 }
 
+// addText adds a text form, or NULL for nil.
+func (a *array) addText(text []byte) {
+	if text == nil {
+		a.addNull()
+	} else {
+		a.addBytes(text)
+	}
+}
+
 // bytes returns the parameter, which belongs to a until the next reset.
 func (a *array) bytes() []byte {
 	h := a.buf[:arrayHeader]

@@ -94,6 +94,13 @@ type Config struct {
 	// grid, such as the spaces and a filter before it. When it changes, as when the
 	// mappings or the tables do, every partition is replaced from an image.
 	Content string
+	// Ordered says that the writer gets ordered batches: whole transactions in commit order. It then writes only the
+	// columns that have changed, and a dead letter stands for its transaction. It needs Partitions.
+	Ordered bool
+	// Where is set if a reader loads the existing tables. It returns the SQL condition on the rows of a space that the
+	// reader loads, or "" for all. An ordered writer overwrites no other row with a new entry. It also follows dropped
+	// columns, and a change of its settings needs no resync, because it has only ever written what clients changed.
+	Where func(space string) string
 	// CheckOnly leaves the making of tables to the operator. Otherwise missing
 	// tables are created; existing ones are never altered.
 	CheckOnly bool
@@ -132,6 +139,8 @@ func (c Config) withDefaults() (Config, error) {
 	switch {
 	case c.Name == "" || len(c.Name) > space.MaxNameBytes:
 		return c, fmt.Errorf("postgres: the name of a sink has 1 to %d bytes", space.MaxNameBytes)
+	case c.Ordered && c.Partitions == 0:
+		return c, errors.New("postgres: Config.Ordered needs Config.Partitions")
 	case c.DSN == "":
 		return c, errors.New("postgres: Config.DSN is missing")
 	case !nameOK(c.Schema):
@@ -148,6 +157,14 @@ func (c Config) withDefaults() (Config, error) {
 		spaces[m.Space], tables[m.Table] = true, true
 	}
 	return c, nil
+}
+
+// whereOf returns the SQL condition on the rows of an existing table that entries may stand for.
+func (c *Config) whereOf(l *layout) string {
+	if c.Where == nil {
+		return "true"
+	}
+	return cmp.Or(c.Where(l.existing.mapping.Space), "true")
 }
 
 // nameOK reports whether a name reaches PostgreSQL as it is.

@@ -66,10 +66,43 @@ func (s *session) checkContent(p space.PartitionID, m *mark, offered space.Histo
 			return s.putContent(p)
 		}
 	case err == nil:
-		right = bytes.Equal(stored, s.digest)
+		if right = bytes.Equal(stored, s.digest); !right && len(stored) > 0 && s.w.adoptsSettings() {
+			return s.adoptSettings(p)
+		}
 	}
 	if err == nil && !right {
 		err = &datapump.OutdatedError{Partition: p, Offered: offered}
+	}
+	return err
+}
+
+// adoptsSettings reports whether the writer goes on under new settings without a resync. That would overwrite what the
+// database has computed in a reader's tables.
+func (w *Writer) adoptsSettings() bool { return w.cfg.Ordered && w.cfg.Where != nil }
+
+// adoptSettings records that a partition is written under the present settings from now on.
+func (s *session) adoptSettings(p space.PartitionID) error {
+	rows, err := s.spaceRows([]int16{int16(p)})
+	for i := 0; err == nil && i < len(rows); i++ {
+		if l := s.mapped[rows[i].name]; l == nil {
+			_, err = s.tx.Exec(s.ctx, s.sql.spaceDrop, int16(p), int32(rows[i].id))
+		} else {
+			_, err = s.tx.Exec(s.ctx, s.sql.spacePut, int16(p), int32(rows[i].id), rows[i].name, l.table.String(), rows[i].definition)
+		}
+	}
+	if err == nil {
+		err = s.putContent(p)
+	}
+	if err != nil {
+		return err
+	}
+	return s.forgetFormer(s.ctx, s.tx)
+}
+
+// noteRecreated has all partitions resynced even so, if a table has been dropped and created again.
+func (w *Writer) noteRecreated(ctx context.Context, tx pgx.Tx, c *catalog) (err error) {
+	if w.adoptsSettings() {
+		_, err = tx.Exec(ctx, c.sql.ordered.recreated, c.oids())
 	}
 	return err
 }
@@ -82,6 +115,9 @@ func (s *session) startsRight(p space.PartitionID, m *mark) (bool, error) {
 	if !m.history.IsZero() {
 		rows, err := s.spaceRows([]int16{int16(p)})
 		return !slices.ContainsFunc(rows, func(r spaceRow) bool { return r.relation != s.layout(r.name).table.String() }), err
+	}
+	if s.w.adoptsSettings() {
+		return true, nil // it gets no change from before its reader
 	}
 	for _, l := range s.mapped {
 		var left bool
@@ -106,7 +142,7 @@ func (s *session) putContent(p space.PartitionID) error {
 func (w *Writer) tellOutdated(ctx context.Context, tx pgx.Tx, c *catalog) error {
 	var n int
 	err := tx.QueryRow(ctx, c.sql.contentOther, c.digest).Scan(&n)
-	if err == nil && n > 0 {
+	if err == nil && n > 0 && !w.adoptsSettings() {
 		w.log.Warn("postgres: the sink's spaces, filter, mappings or tables have changed since its rows were written: its partitions are resynced from snapshots",
 			"sink", w.cfg.Name, "partitions", n)
 	}

@@ -44,6 +44,9 @@
 // Rows that the writer did not write stay in a mapped table, and are counted: see
 // [Mapping].ForeignRows.
 //
+// With [Config].Ordered, the tables get whole transactions in commit order, statement by statement, and a refused
+// transaction is held whole: see docs/internals/ordering.md.
+//
 // With [Mapping].Existing, the writer uses a table as its owner has defined it, and
 // [Mapping].DeleteOn says which removals delete a row.
 //

@@ -86,10 +86,7 @@ func (w *Writer) exchange(ctx context.Context) time.Duration {
 		return exchangePause
 	}
 	var r round
-	err := w.begin(ctx, "", func(tx pgx.Tx) error {
-		r.session = w.session(ctx, c, tx)
-		return r.run()
-	})
+	err := w.runRound(ctx, c, &r)
 	x.paid = began.Add(max(0, x.paid.Sub(began)) + exchangeShare*time.Since(began))
 	x.mu.Unlock()
 	if _, ok := errors.AsType[*SchemaError](err); ok {
@@ -102,7 +99,7 @@ func (w *Writer) exchange(ctx context.Context) time.Duration {
 	case err != nil && r.unfinished && ctx.Err() == nil:
 		w.log.Warn("postgres: dead letters that wait for unique values will be retried", "sink", w.cfg.Name, "error", err)
 	case err == nil && r.settled > 0:
-		w.log.Info("postgres: dead letters were written, as their unique values are free now", "sink", w.cfg.Name, "changes", r.settled)
+		w.log.Info("postgres: dead letters were written, as other rows are no longer in their way", "sink", w.cfg.Name, "changes", r.settled)
 		if w.cfg.OnSetBack != nil {
 			w.cfg.OnSetBack()
 		}
@@ -111,6 +108,16 @@ func (w *Writer) exchange(ctx context.Context) time.Duration {
 		return exchangeRest
 	}
 	return exchangePause
+}
+
+func (w *Writer) runRound(ctx context.Context, c *catalog, r *round) error {
+	if w.cfg.Ordered {
+		return w.retryInBackground(ctx, r)
+	}
+	return w.begin(ctx, "", func(tx pgx.Tx) error {
+		r.session = w.session(ctx, c, tx)
+		return r.run()
+	})
 }
 
 // round is the transaction of one round.

@@ -23,6 +23,9 @@ type existingTable struct {
 	mapping *Mapping
 	codec   *pgtable.Codec // of the key columns; nil until the catalog has been read
 	stamp   string         // the result of catalogStamp at that time
+	// ofReader says that a reader loads the table. fields has the names of the fields that are written or computed.
+	ofReader bool
+	fields   map[string]bool
 }
 
 // problemList collects what is wrong with one table, so that a single error tells all of it.
@@ -121,13 +124,15 @@ func (l *layout) bindColumns(t *pgtable.Table, identifying []string, wrong *prob
 			listed = append(listed, layoutColumn{name: name, path: []string{name}})
 		}
 	}
-	l.columns = nil
+	l.columns, l.existing.fields = nil, map[string]bool{}
 	for _, c := range listed {
 		c.catalog = t.Column(c.name)
 		if slices.Contains(identifying, c.name) {
 			c.source = fromKey
 		}
 		switch {
+		case l.existing.ofReader && c.source != fromKey && (c.catalog == nil || !c.catalog.Type.Supported()):
+			continue // the table has been altered, and writes of that field give a warning
 		case c.catalog == nil:
 			wrong.add(fmt.Sprintf("it has no column %s", c.name), "correct the names in the mapping, which are case-sensitive")
 		case c.catalog.Generated && c.source == fromKey:
@@ -139,6 +144,9 @@ func (l *layout) bindColumns(t *pgtable.Table, identifying []string, wrong *prob
 			cast := c.catalog.Type.Cast
 			c.typ = &columnType{name: cast, oid: pgtype.TextOID, array: "text[]", cast: "::" + cast}
 			l.columns = append(l.columns, c)
+		}
+		if len(c.path) > 0 {
+			l.existing.fields[c.path[0]] = true
 		}
 	}
 }

@@ -28,35 +28,19 @@ type existingRows struct {
 
 // addExistingRow is addRow for an existing table.
 func (set *rowSet) addExistingRow(r *row) *fault {
-	codec := set.existing.codec
-	keyRow, err := codec.KeyRow(r.entry.Key)
+	keyRow, err := set.existing.codec.KeyRow(r.entry.Key)
 	if err != nil {
 		return &fault{set.keyColumn().name, err.Error()}
 	}
 	mask, pattern := bytes.Repeat([]byte("1"), len(set.columns)), bytes.Repeat([]byte("_"), len(set.columns))
 	for i := range set.columns {
-		c, a := &set.columns[i], &set.rows[i]
-		value := c.value(r)
-		switch {
-		case c.source == fromKey:
-			text := keyRow[codec.Position(c.name)]
-			if !c.agrees(text, value) {
-				return &fault{c.name, "the field differs from the entry's key"}
-			}
-			a.addBytes(text)
-		case c.source == fromField && r.entry.Kind != space.KindFields:
-			return &fault{c.name, "the entry is opaque bytes and has no fields"}
-		case value == nil && (c.catalog.Default || len(set.existing.mapping.Columns) == 0):
+		c := &set.columns[i]
+		text, omitted, why := set.columnText(c, r, keyRow)
+		if why != nil {
+			return why
+		}
+		if set.rows[i].addText(text); omitted {
 			mask[i] = '0'
-			a.addNull()
-		case value == nil, msgp.KindOf(value) == msgp.Nil:
-			a.addNull()
-		default:
-			buf, err := c.catalog.Type.AppendText(a.begin(), value)
-			if err != nil {
-				return &fault{c.name, err.Error()}
-			}
-			a.end(buf)
 		}
 		if c.catalog.Default {
 			pattern[i] = mask[i]
@@ -66,6 +50,29 @@ func (set *rowSet) addExistingRow(r *row) *fault {
 	set.patterns[string(pattern)] = struct{}{}
 	set.writtenKeys = append(set.writtenKeys, r.entry.Key)
 	return nil
+}
+
+// columnText returns the text form of a column of an existing table, which is nil for NULL, or that the row leaves it out.
+func (l *layout) columnText(c *layoutColumn, r *row, keyRow [][]byte) (text []byte, omitted bool, why *fault) {
+	x, value := l.existing, c.value(r)
+	switch {
+	case c.source == fromKey:
+		if text = orEmpty(keyRow[x.codec.Position(c.name)]); !c.agrees(text, value) {
+			return nil, false, &fault{c.name, "the field differs from the entry's key"}
+		}
+		return text, false, nil
+	case c.source == fromField && r.entry.Kind != space.KindFields:
+		return nil, false, &fault{c.name, "the entry is opaque bytes and has no fields"}
+	case value == nil:
+		return nil, c.catalog.Default || len(x.mapping.Columns) == 0 && !x.ofReader, nil
+	case msgp.KindOf(value) == msgp.Nil:
+		return nil, false, nil
+	}
+	text, err := c.catalog.Type.AppendText([]byte{}, value)
+	if err != nil {
+		return nil, false, &fault{c.name, err.Error()}
+	}
+	return text, false, nil
 }
 
 // value returns the encoded value for a column of an existing table, or nil if the entry has none.

@@ -44,10 +44,11 @@ type rowCensus struct {
 // did not write when they were last counted. It gives their number and a command that loads
 // them. It does not block. Rows are counted in the background from the writer's first call
 // on, for at most 0.5 % of the time or once an hour, and by CountForeignRows.
+// An ordered writer also warns of fields that no column takes.
 func (w *Writer) ForeignRowWarnings() []string {
 	w.census.mu.Lock()
 	defer w.census.mu.Unlock()
-	return slices.Clone(w.census.mu.warnings)
+	return slices.Concat(w.census.mu.warnings, w.unmapped.warnings())
 }
 
 // CountForeignRows updates what ForeignRowWarnings returns, and blocks until that is done or

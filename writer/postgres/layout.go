@@ -58,6 +58,7 @@ type layout struct {
 	// foreignRows is Mapping.ForeignRows with its default; empty if the table is shared.
 	foreignRows string
 	retention
+	traits   tableTraits    // of a mapped table of an ordered sink
 	existing *existingTable // nil unless the mapping has Existing; the statements below are then empty
 
 	upsert string // one array for each column
@@ -137,7 +138,7 @@ func (l *layout) compose() {
 		match = append(match, l.stamped())
 	}
 	list := func(s []string) string { return strings.Join(s, ", ") }
-	l.upsert = fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM unnest(%s) AS x(%s) ON CONFLICT (%s) DO UPDATE SET %s",
+	l.upsert = fmt.Sprintf("INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM unnest(%s) AS x(%s) ON CONFLICT (%s) DO UPDATE SET %s",
 		table, list(names), list(made), list(types), list(terms), list(conflict), list(set))
 	l.remove = fmt.Sprintf("DELETE FROM %s t USING unnest(%s) AS x(%s) WHERE %s",
 		table, list(keyTypes), list(keyTerms), strings.Join(match, " AND "))
@@ -182,6 +183,14 @@ type row struct {
 	partition space.PartitionID
 	space     space.ID
 	entry     space.Entry
+}
+
+// rowOf returns the entry as a change leaves it.
+func rowOf(x *item) row {
+	c := x.change
+	return row{partition: x.partition, space: c.Space, entry: space.Entry{
+		Key: c.Key, Value: c.Value, Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Attempts: c.Attempts,
+	}}
 }
 
 // append adds the value of column c for r to a, or says why it cannot be; a may

@@ -115,6 +115,9 @@ func (w *Writer) List(ctx context.Context, after datapump.LetterID, limit int) (
 // rows that waited for it are in memory meanwhile. The letters of rows with which it
 // exchanges unique values are settled with it.
 func (w *Writer) Replay(ctx context.Context, id datapump.LetterID) error {
+	if w.cfg.Ordered {
+		return w.settleOrdered(ctx, id, false)
+	}
 	err := w.settle(ctx, id, false)
 	refused, ok := errors.AsType[*datapump.RefusedError](err)
 	if !ok {
@@ -136,6 +139,9 @@ func (w *Writer) Replay(ctx context.Context, id datapump.LetterID) error {
 
 // Drop settles a letter as datapump.DeadLetters says, in one transaction.
 func (w *Writer) Drop(ctx context.Context, id datapump.LetterID) error {
+	if w.cfg.Ordered {
+		return w.settleOrdered(ctx, id, true)
+	}
 	return w.settle(ctx, id, true)
 }
 

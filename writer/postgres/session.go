@@ -37,9 +37,11 @@ func (w *Writer) transact(ctx context.Context, fn func(*session) error) error {
 			err = w.begin(ctx, "", run)
 		}
 	}
-	if err == nil {
-		return nil
-	}
+	return w.failed(err)
+}
+
+// failed explains an error of the database, which may be nil. After one about the tables, they are checked again.
+func (w *Writer) failed(err error) error {
 	explained := explain(err)
 	if _, ok := errors.AsType[*SchemaError](explained); ok {
 		w.forget()

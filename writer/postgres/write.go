@@ -276,10 +276,7 @@ func (set *rowSet) reset() {
 
 // add takes an item in, or names it as refused.
 func (set *rowSet) add(x *item) error {
-	c := x.change
-	r := row{partition: x.partition, space: c.Space, entry: space.Entry{
-		Key: c.Key, Value: c.Value, Kind: c.Kind, Version: c.Seq, Order: c.Order, Deadline: c.Deadline, Attempts: c.Attempts,
-	}}
+	c, r := x.change, rowOf(x)
 	switch c.Op {
 	case space.Removed:
 		if set.existing != nil {

@@ -32,6 +32,11 @@ type Writer struct {
 
 	exchanger exchanger
 	census    rowCensus
+	unmapped  unmappedFields
+
+	held          atomic.Pointer[heldSet] // nil while a transaction has it, and after one has failed
+	prepared      sync.Map                // the statements of ordered batches that are prepared, as keys
+	preparedCount atomic.Int64
 
 	// mu is held while the tables are checked: whoever comes meanwhile needs what
 	// comes of it.
@@ -60,6 +65,9 @@ type catalog struct {
 	digest  []byte             // of what determines the rows
 	settled int64              // how often letters had been settled at the check
 	sql     statements
+	// For an ordered sink: the result of traitsStamp, and whether a mapped table has deferrable triggers.
+	traitsStamp      string
+	deferredTriggers bool
 }
 
 // layout returns where the entries of a space rest, given its name.
@@ -217,7 +225,9 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.mapped[m.Space] = l
+		if c.mapped[m.Space] = l; l.existing != nil {
+			l.existing.ofReader = w.cfg.Where != nil
+		}
 	}
 	var wrong error // with any of the tables
 	for _, l := range c.layouts() {
@@ -252,7 +262,7 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 	if err := tx.QueryRow(ctx, c.sql.settled).Scan(&c.settled); err != nil {
 		return nil, err
 	}
-	for _, step := range []func(context.Context, pgx.Tx, *catalog) error{w.checkPlaces, w.claimMapped, w.tellOutdated} {
+	for _, step := range []func(context.Context, pgx.Tx, *catalog) error{w.checkPlaces, w.noteRecreated, w.claimMapped, w.tellOutdated, w.readTraits} {
 		if err := step(ctx, tx, c); err != nil {
 			return nil, err
 		}

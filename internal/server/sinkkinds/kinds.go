@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/filter"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
 
@@ -28,7 +29,7 @@ const Postgres = "postgres"
 // of all of them.
 func All(cluster string) map[string]grid.SinkKind {
 	return withBrokers(map[string]grid.SinkKind{
-		Postgres:   {EveryChange: true, Open: openPostgres},
+		Postgres:   {EveryChange: true, Ordered: orderedPostgres, Open: openPostgres},
 		kindWriter: {Open: openWriter(cluster, nil)},
 	}, cluster, nil)
 }
@@ -106,6 +107,7 @@ func decodeSettings(text string, into any) error {
 //	    table: customers
 //	    existing: true         # as it is defined, with its own key and types
 //	    delete_on: [delete]    # removals that delete the row
+//	ordered: true              # whole transactions in commit order; the default with an existing table
 //	journal: false             # keep every change ever written
 //	check_only: false          # never create a table
 //	filter:                    # what passes, and how
@@ -115,6 +117,7 @@ type postgresSettings struct {
 	DSN       string             `yaml:"dsn"`
 	Schema    string             `yaml:"schema"`
 	Mappings  []postgres.Mapping `yaml:"mappings"`
+	Ordered   *bool              `yaml:"ordered"`
 	Journal   bool               `yaml:"journal"`
 	CheckOnly bool               `yaml:"check_only"`
 	Filter    *filter.Config     `yaml:"filter"`
@@ -130,6 +133,24 @@ func parsePostgres(text string) (*postgresSettings, error) {
 		return nil, errors.New("dsn says where the members find the connection string: env:NAME or file:path")
 	}
 	return s, nil
+}
+
+// orderedPostgres reports whether settings ask for whole transactions in commit order.
+func orderedPostgres(config string) bool {
+	s, err := parsePostgres(config)
+	switch {
+	case err != nil:
+		return false
+	case s.Ordered != nil:
+		return *s.Ordered
+	}
+	return slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing })
+}
+
+// setsOrdered reports whether settings use ordered, which members below space.LevelOrdered refuse to read.
+func setsOrdered(kind, config string) bool {
+	s, err := parsePostgres(config)
+	return kind == Postgres && err == nil && s.Ordered != nil
 }
 
 // writer returns the configuration of the writer, without its identity and connection string.
@@ -202,6 +223,9 @@ func openPostgres(_ context.Context, from grid.SinkSettings) (datapump.Sink, err
 	}
 	c := s.writer()
 	c.Name, c.Partitions, c.Logger, c.OnSetBack = from.Name, from.Partitions, from.Logger, from.Refence
+	if c.Ordered = from.Ordered; from.ReaderConfig != nil {
+		c.Where = readerWhere(from.ReaderConfig)
+	}
 	if c.Content, err = contentOf(from.Spaces, s.Filter); err != nil {
 		return nil, err
 	}
@@ -252,6 +276,11 @@ func (f filteredSink) VerifyWatermarks(ctx context.Context, marks []datapump.Wat
 type filteredPostgres struct {
 	filteredSink
 	writer *postgres.Writer
+}
+
+// Standings forwards to the writer.
+func (f filteredPostgres) Standings(ctx context.Context) (map[space.PartitionID]datapump.PartitionStanding, error) {
+	return f.writer.Standings(ctx)
 }
 
 // CountForeignRows forwards to the writer.

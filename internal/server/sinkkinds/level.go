@@ -19,6 +19,8 @@ func CheckLevel(level space.Level, kind, config string) error {
 		return fmt.Errorf("sinks of kind %s need level %d, since older members cannot feed them; %s", kind, space.LevelOrigins, remedy)
 	case level < space.LevelOrigins && UsesExistingTables(kind, config):
 		return fmt.Errorf("existing and delete_on need level %d, since older members cannot read them; %s", space.LevelOrigins, remedy)
+	case level < space.LevelOrdered && setsOrdered(kind, config):
+		return fmt.Errorf("ordered needs level %d, since older members cannot read it; %s", space.LevelOrdered, remedy)
 	case level < space.LevelAtomic && SetsForeignRows(kind, config):
 		return fmt.Errorf("foreign_rows needs level %d, since older members cannot read it; %s", space.LevelAtomic, remedy)
 	}

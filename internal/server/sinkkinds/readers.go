@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+
+	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	pgreader "github.com/spacegrid/spacegrid/reader/postgres"
@@ -35,6 +38,33 @@ func PlanReader(ctx context.Context, from string, tables []string, owner source.
 		return "", err
 	}
 	return pgreader.Plan(ctx, dsn, from, tables, owner)
+}
+
+// readerWhere returns postgres.Config.Where for the sink of a reader. config returns the reader's current settings, in which
+// every table names its space.
+func readerWhere(config func() string) func(space string) string {
+	var mu sync.Mutex // guards the parsed settings and their text
+	var text string
+	var settings struct {
+		Tables []struct {
+			Space string `yaml:"space"`
+			Where string `yaml:"where"`
+		} `yaml:"tables"`
+	}
+	return func(space string) string {
+		mu.Lock()
+		defer mu.Unlock()
+		if now := config(); now != text && now != "" { // a removed reader keeps its last conditions
+			text, settings.Tables = now, nil
+			_ = yaml.Unmarshal([]byte(now), &settings) // the reader has checked them
+		}
+		for _, t := range settings.Tables {
+			if t.Space == space {
+				return t.Where
+			}
+		}
+		return ""
+	}
 }
 
 func loadDSN(from string) (string, error) {

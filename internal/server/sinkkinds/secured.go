@@ -17,7 +17,7 @@ import (
 func Secured(cluster, secrets string, dial func(context.Context, string) (net.Conn, error)) map[string]grid.SinkKind {
 	return withBrokers(map[string]grid.SinkKind{
 		kindWriter: {Open: openWriter(cluster, dial)},
-		Postgres: {EveryChange: true, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
+		Postgres: {EveryChange: true, Ordered: orderedPostgres, Open: func(ctx context.Context, from grid.SinkSettings) (datapump.Sink, error) {
 			if s, err := parsePostgres(from.Config); err == nil {
 				if path, isFile := strings.CutPrefix(s.DSN, "file:"); isFile && !Below(secrets, path) {
 					return nil, fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start member %s with --secrets-dir)", secrets, from.Member)

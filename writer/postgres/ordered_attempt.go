@@ -1,0 +1,243 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/datapump"
+)
+
+// cascadeError refuses deletes that would change rows for which dead letters wait.
+type cascadeError struct{ groups []*heldGroup }
+
+func (*cascadeError) Error() string { return "it would cascade to a row that has a dead letter" }
+
+// refusal reports whether an error is about the rows, and not about the database.
+func refusal(err error) bool {
+	_, named := errors.AsType[*datapump.RefusedError](err)
+	_, cascades := errors.AsType[*cascadeError](err)
+	return named || cascades || forGood(err)
+}
+
+// writeTransactions writes transactions in order. Those that touch a key with a dead letter wait behind it.
+func (o *orderedSession) writeTransactions(txns []*transaction) error {
+	for len(txns) > 0 {
+		n := slices.IndexFunc(txns, o.held.touches)
+		var err error
+		switch {
+		case n == 0:
+			n, err = 1, o.park(txns[0], nil)
+		case n < 0:
+			n = len(txns)
+			fallthrough
+		default:
+			err = o.writeFree(txns[:n])
+		}
+		if err != nil {
+			return err
+		}
+		txns = txns[n:]
+	}
+	return nil
+}
+
+// writeFree writes transactions together. If the database refuses that, it bisects them to find the one at fault.
+func (o *orderedSession) writeFree(txns []*transaction) error {
+	if len(txns) == 1 {
+		err := o.solve(txns[0].steps, nil)
+		if refusal(err) {
+			return o.park(txns[0], err)
+		}
+		return err
+	}
+	all := make([][]step, len(txns))
+	deletes := false
+	for i, t := range txns {
+		all[i], deletes = t.steps, deletes || hasDelete(t.steps)
+	}
+	err := o.attempt(deletes, nil, func() error { return o.run(all...) })
+	if !refusal(err) {
+		return err
+	}
+	if err := o.writeFree(txns[:len(txns)/2]); err != nil {
+		return err
+	}
+	return o.writeTransactions(txns[len(txns)/2:])
+}
+
+func hasDelete(steps []step) bool {
+	return slices.ContainsFunc(steps, func(s step) bool { return s.deletes() })
+}
+
+// attempt runs write in a savepoint, and checks the deferred constraints. If it deletes, it must leave the rows of all
+// dead letters unchanged, except those of own. Comparing those rows finds any cascade, however it is declared.
+func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() error) error {
+	var guarded []*step
+	if deletes {
+		guarded = o.held.referringRows(own)
+	}
+	return o.within(func() error {
+		before, err := o.probe(guarded)
+		if err == nil {
+			err = write()
+		}
+		if err == nil {
+			err = o.settleConstraints()
+		}
+		if err != nil || len(before) == 0 {
+			return err
+		}
+		after, err := o.probe(guarded)
+		var changed cascadeError
+		for _, s := range guarded {
+			if g := o.held.groupOf[s.id()]; before[s.row()] != after[s.row()] && !slices.Contains(changed.groups, g) {
+				changed.groups = append(changed.groups, g)
+			}
+		}
+		if err == nil && changed.groups != nil {
+			return &changed
+		}
+		return err
+	})
+}
+
+// solve writes the steps of one transaction, or the net effect of the dead letters in own. Their order may have no valid
+// equivalent in SQL, since only each row's net effect is known. So it falls back to postponing what other rows are in
+// the way of, and then to spare values for unique ones that change hands.
+func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
+	deletes := hasDelete(steps)
+	err := o.attempt(deletes, own, func() error { return o.run(steps) })
+	if errors.Is(err, errNoRow) || ofOtherRows(err) && len(steps) > 1 {
+		err = o.attempt(deletes, own, func() error { return o.runPostponing(steps) })
+	}
+	for _, null := range []bool{true, false} {
+		if !duplicate(err) || len(steps) == 1 {
+			break
+		}
+		if again := o.attempt(deletes, own, func() error { return o.runAround(steps, null) }); !refusal(again) {
+			return again
+		}
+	}
+	return err
+}
+
+// runPostponing writes steps one by one. One that fails because of other rows is retried before the next delete, so that
+// no delete overtakes a write that could succeed, and at the end.
+func (o *orderedSession) runPostponing(steps []step) error {
+	var waiting []step
+	for _, s := range steps {
+		var err error
+		if s.deletes() {
+			if waiting, err = o.drain(waiting); err != nil && len(waiting) == 0 {
+				return err
+			}
+		}
+		if slices.ContainsFunc(waiting, func(w step) bool { return w.id() == s.id() }) {
+			waiting = append(waiting, s)
+		} else if err = o.runOne(s); ofOtherRows(err) {
+			waiting = append(waiting, s)
+		} else if err != nil {
+			return err
+		}
+	}
+	_, err := o.drain(waiting)
+	return err
+}
+
+// drain retries steps until none of them succeeds. It returns those that are left and the error of the first, or no steps
+// and an error that waiting does not cure.
+func (o *orderedSession) drain(waiting []step) ([]step, error) {
+	for len(waiting) > 0 {
+		var left []step
+		var first error
+		for _, s := range waiting {
+			if slices.ContainsFunc(left, func(w step) bool { return w.id() == s.id() }) {
+				left = append(left, s)
+				continue
+			}
+			switch err := o.runOne(s); {
+			case ofOtherRows(err) && first == nil:
+				left, first = append(left, s), err
+			case ofOtherRows(err):
+				left = append(left, s)
+			case err != nil:
+				return nil, err
+			}
+		}
+		if len(left) == len(waiting) {
+			if left = o.insertTogether(left); len(left) == len(waiting) {
+				return left, first
+			}
+		}
+		waiting = left
+	}
+	return nil, nil
+}
+
+// runOne writes one step in a savepoint. An update that a trigger has skipped is no error.
+func (o *orderedSession) runOne(s step) error {
+	return o.within(func() error {
+		err := o.run([]step{s})
+		if !errors.Is(err, errNoRow) {
+			return err
+		}
+		if found, unknown := o.probe([]*step{&s}); unknown != nil || found[s.row()].exists {
+			return unknown
+		}
+		return err
+	})
+}
+
+// insertTogether tries the inserts among steps as one statement, at whose end foreign keys are checked. That writes rows
+// which refer to each other. It returns the steps that are left.
+func (o *orderedSession) insertTogether(steps []step) []step {
+	var clauses []string
+	var params [][]byte
+	var left []step
+	var inserted []item
+	for i := range steps {
+		s := &steps[i]
+		if s.kind != stepCreate || slices.ContainsFunc(left, func(w step) bool { return w.id() == s.id() }) {
+			left = append(left, *s)
+			continue
+		}
+		row, why := s.layout.encode(s, true)
+		if why != nil {
+			return steps
+		}
+		var sql string
+		sql, params = (&statement{step: s, verb: verbInsert, rows: []*rowValues{row}}).text(params)
+		clauses, inserted = append(clauses, fmt.Sprintf("grid_insert%d AS (%s)", i, sql)), append(inserted, s.item)
+	}
+	if len(clauses) < 2 || o.within(func() error {
+		_, err := o.tx.Conn().PgConn().ExecParams(o.ctx, "WITH "+strings.Join(clauses, ", ")+" SELECT", params, nil, allBinary, nil).Close()
+		return errors.Join(err, o.record(inserted))
+	}) != nil {
+		return steps // if the database is in trouble, the caller's next statement finds out
+	}
+	return left
+}
+
+// runAround has the rows give up their unique values first, for constraints that are checked row by row.
+func (o *orderedSession) runAround(steps []step, null bool) error {
+	for _, t := range (&round{session: o.session, known: o.known}).outcomes([]*bundle{bundleOf(steps)}) {
+		if err := t.vacate(o.session, null); err != nil {
+			return err
+		}
+	}
+	return o.runPostponing(wholeRows(steps))
+}
+
+// bundleOf returns the changes of steps as a bundle.
+func bundleOf(steps []step) *bundle {
+	b := &bundle{}
+	for i := range steps {
+		b.items, b.stuck = append(b.items, steps[i].item), b.stuck || steps[i].kind == stepRefused
+	}
+	if b.stuck {
+		b.items = nil
+	}
+	return b
+}

@@ -1,0 +1,256 @@
+package postgres
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+)
+
+// maxPrepared bounds the statements that a writer prepares. There is one for each set of columns that a table's rows
+// are written with, and further ones are parsed each time.
+const maxPrepared = 256
+
+type verb uint8
+
+const (
+	verbInsert verb = iota
+	verbUpdate
+	verbOverwrite // an update of all fields, which leaves a row alone that has their values
+	verbDelete
+)
+
+// statement writes rows of one existing table that have the same mask, or is a call.
+type statement struct {
+	step *step // of the first row; may be nil for a call
+	verb verb
+	rows []*rowValues
+	call func() error
+}
+
+// rowValues is the text forms of some columns of a row.
+type rowValues struct {
+	step   *step
+	mask   []byte   // for each column of the layout, 1 if it has a value
+	values [][]byte // nil is NULL
+}
+
+func newRowValues(s *step) *rowValues {
+	return &rowValues{step: s, mask: make([]byte, len(s.layout.columns)), values: make([][]byte, len(s.layout.columns))}
+}
+
+// verb returns how a row that exists is written.
+func (r *rowValues) verb() verb {
+	if r.step.kind == stepUpdate {
+		return verbUpdate
+	}
+	return verbOverwrite
+}
+
+// overlay takes over the values of a later update.
+func (r *rowValues) overlay(later *rowValues) {
+	for i, set := range later.mask {
+		if set != 0 {
+			r.mask[i], r.values[i] = 1, later.values[i]
+		}
+	}
+}
+
+// encode returns the key and the columns that a step writes: those that have changed, or all that the entry gives.
+func (l *layout) encode(s *step, inserts bool) (*rowValues, *fault) {
+	if kind := s.change.Kind; kind.IsStructure() {
+		return nil, &fault{"", "the entry is a " + structure.Kind(kind).String() + ", which no row can hold (keep structures in a space without a mapping)"}
+	}
+	after, values := rowOf(&s.item), newRowValues(s)
+	before := row{entry: space.Entry{Kind: space.KindFields, Value: s.before}}
+	keyRow, err := l.existing.codec.KeyRow(after.entry.Key)
+	if err != nil {
+		return nil, &fault{l.keyColumn().name, err.Error()}
+	}
+	for i := range l.columns {
+		c := &l.columns[i]
+		if s.kind == stepUpdate && c.source == fromField && after.entry.Kind == space.KindFields && bytes.Equal(c.value(&before), c.value(&after)) {
+			continue
+		}
+		text, omitted, why := l.columnText(c, &after, keyRow)
+		switch {
+		case why != nil:
+			return nil, why
+		case l.isKey(i):
+		case omitted && (c.catalog.Default || !inserts), !inserts && c.catalog.AlwaysIdentity, s.kind == stepUpdate && c.source == fromKey:
+			continue
+		}
+		values.mask[i], values.values[i] = 1, text
+	}
+	return values, nil
+}
+
+// encodeKey returns the columns that an entry's key names, or nil if no row can have it.
+func (l *layout) encodeKey(s *step) *rowValues {
+	codec, values := l.existing.codec, newRowValues(s)
+	keyRow, err := codec.KeyRow(s.change.Key)
+	if err != nil {
+		return nil
+	}
+	for i := range l.columns {
+		if c := &l.columns[i]; c.source == fromKey {
+			values.mask[i], values.values[i] = 1, orEmpty(keyRow[codec.Position(c.name)])
+		}
+	}
+	return values
+}
+
+// relationOf returns a FROM item w with the values of rows, whose column i is grid_i, and appends its parameters.
+func relationOf(rows []*rowValues, params [][]byte) (string, [][]byte) {
+	l := rows[0].step.layout
+	var columns, arrays, names []string
+	for i, set := range rows[0].mask {
+		if set == 0 {
+			continue
+		}
+		name, param := "grid_"+strconv.Itoa(i), "$"+strconv.Itoa(len(params)+1)
+		if len(rows) == 1 {
+			columns, params = append(columns, param+"::text"+l.columns[i].typ.cast+" AS "+name), append(params, rows[0].values[i])
+			continue
+		}
+		columns, arrays, names = append(columns, name+l.columns[i].typ.cast+" AS "+name), append(arrays, param+"::text[]"), append(names, name)
+		params = append(params, columnArray(rows, i))
+	}
+	if len(rows) == 1 {
+		return "(SELECT 1 AS grid_row, " + strings.Join(columns, ", ") + ") w", params
+	}
+	return fmt.Sprintf("(SELECT grid_row, %s FROM unnest(%s) WITH ORDINALITY AS x(%s, grid_row)) w",
+		strings.Join(columns, ", "), strings.Join(arrays, ", "), strings.Join(names, ", ")), params
+}
+
+func columnArray(rows []*rowValues, column int) []byte {
+	var a array
+	a.reset(pgtype.TextOID)
+	for _, r := range rows {
+		a.addText(r.values[column])
+	}
+	return a.bytes()
+}
+
+// sameColumn returns the SQL condition under which a column has the value of the relation w. prefix qualifies its name.
+func (l *layout) sameColumn(prefix string, i int) string {
+	return prefix + quote(l.columns[i].name) + l.columns[i].typ.cast + " = w.grid_" + strconv.Itoa(i)
+}
+
+// text returns the SQL of a statement, and appends its parameters.
+func (s *statement) text(params [][]byte) (string, [][]byte) {
+	l := s.step.layout
+	from, params := relationOf(s.rows, params)
+	var names, values, sets, differs, matches []string
+	for i, set := range s.rows[0].mask {
+		if set == 0 {
+			continue
+		}
+		name, value := quote(l.columns[i].name), "w.grid_"+strconv.Itoa(i)
+		if names, values = append(names, name), append(values, value); s.verb == verbDelete || l.isKey(i) {
+			matches = append(matches, l.sameColumn("t.", i))
+		} else {
+			// Not every type has an equality, but every type has a text form.
+			sets, differs = append(sets, name+" = "+value), append(differs, "t."+name+`::text COLLATE "C" IS DISTINCT FROM `+value+"::text")
+		}
+	}
+	table, where := l.table.quoted(), strings.Join(matches, " AND ")
+	switch s.verb {
+	case verbInsert:
+		return "INSERT INTO " + table + " (" + strings.Join(names, ", ") + ") OVERRIDING SYSTEM VALUE SELECT " + strings.Join(values, ", ") + " FROM " + from, params
+	case verbUpdate:
+		return "UPDATE " + table + " t SET " + strings.Join(sets, ", ") + " FROM " + from + " WHERE " + where, params
+	case verbOverwrite: // its result has a row for each one that exists
+		return fmt.Sprintf("WITH grid_updated AS (UPDATE %[1]s t SET %[2]s FROM %[3]s WHERE %[4]s AND (%[5]s)) SELECT FROM %[1]s t, %[3]s WHERE %[4]s",
+			table, strings.Join(sets, ", "), from, where, strings.Join(differs, " OR ")), params
+	default:
+		return "DELETE FROM " + table + " t USING " + from + " WHERE " + where, params
+	}
+}
+
+// pipeline sends statements without waiting for each result. Those of one row are prepared. The others are planned for
+// their number of rows.
+func (o *orderedSession) pipeline(statements []statement) error {
+	b := &pgconn.Batch{}
+	for i := range statements {
+		sql, params := statements[i].text(nil)
+		if len(statements[i].rows) > 1 || !o.w.mayPrepare(sql) {
+			b.ExecParams(sql, params, nil, allBinary, nil)
+			continue
+		}
+		prepared, err := o.tx.Conn().Prepare(o.ctx, sql, sql)
+		if err != nil {
+			return &stepError{statements[i].step, 1, err}
+		}
+		b.ExecPrepared(prepared.Name, params, allBinary, nil)
+	}
+	results, err := o.tx.Conn().PgConn().ExecBatch(o.ctx, b).ReadAll()
+	for i := range statements {
+		s := &statements[i]
+		switch {
+		case err != nil && (i == len(results) || results[i].Err != nil):
+			return &stepError{s.step, len(s.rows), err}
+		case (s.verb == verbUpdate || s.verb == verbOverwrite) && results[i].CommandTag.RowsAffected() < int64(len(s.rows)):
+			return &stepError{s.step, len(s.rows), errNoRow}
+		}
+	}
+	return err
+}
+
+// mayPrepare reports whether a statement is among those that the writer prepares.
+func (w *Writer) mayPrepare(sql string) bool {
+	if w.pooled.Load() {
+		return false
+	}
+	if _, known := w.prepared.Load(sql); known {
+		return true
+	}
+	if w.preparedCount.Add(1) > maxPrepared {
+		return false
+	}
+	w.prepared.Store(sql, nil)
+	return true
+}
+
+// presence is what a table has under a key.
+type presence struct {
+	exists  bool
+	outside bool   // of the reader's where
+	version string // changes whenever the row does
+}
+
+// probe looks up the rows of steps.
+func (o *orderedSession) probe(steps []*step) (map[rowID]presence, error) {
+	byTable := map[*layout][]*rowValues{}
+	for _, s := range steps {
+		if row := s.layout.encodeKey(s); row != nil {
+			byTable[s.layout] = append(byTable[s.layout], row)
+		}
+	}
+	found := map[rowID]presence{}
+	for l, rows := range byTable {
+		from, params := relationOf(rows, nil)
+		matches := make([]string, len(l.keys))
+		for i, k := range l.keys {
+			matches[i] = l.sameColumn("", k)
+		}
+		sql := fmt.Sprintf("SELECT w.grid_row, outside, version FROM %s, LATERAL (SELECT (%s\n) IS NOT TRUE, ctid::text FROM %s WHERE %s) r(outside, version)",
+			from, o.w.cfg.whereOf(l), l.table.quoted(), strings.Join(matches, " AND "))
+		result := o.tx.Conn().PgConn().ExecParams(o.ctx, sql, params, nil, allBinary, nil)
+		for result.NextRow() {
+			v := result.Values()
+			n, _ := strconv.Atoi(string(v[0]))
+			found[rows[n-1].step.row()] = presence{exists: true, outside: string(v[1]) == "t", version: string(v[2])}
+		}
+		if _, err := result.Close(); err != nil {
+			return nil, &stepError{rows[0].step, len(rows), err}
+		}
+	}
+	return found, nil
+}

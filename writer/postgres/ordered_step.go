@@ -1,0 +1,150 @@
+package postgres
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
+)
+
+// stepKind says what a step does to its row.
+type stepKind uint8
+
+const (
+	stepDelete  stepKind = iota
+	stepCreate           // the entry is new. A row that exists is overwritten, unless it is outside the reader's where
+	stepUpdate           // sets the columns whose fields have changed. The row must exist
+	stepUpsert           // the value before is unknown, so all fields are written
+	stepCreated          // any change in a table that the sink has created
+	stepRefused          // it cannot be written
+)
+
+// step is one effect of a transaction on one row.
+type step struct {
+	item
+	kind   stepKind
+	layout *layout // nil if the space is gone
+	before []byte  // of a stepUpdate
+	reason string  // of a stepRefused
+	// position orders the steps of a transaction, or of all dead letters.
+	position uint64
+}
+
+func (s *step) id() entryID { return entryID{place{s.partition, s.change.Space}, string(s.change.Key)} }
+
+// deletes reports whether the step removes a row, which may cascade to others.
+func (s *step) deletes() bool {
+	return s.kind == stepDelete || s.kind == stepCreated && s.change.Op == space.Removed
+}
+
+// stepsOf returns the steps of a transaction in the order of its writes.
+func (o *orderedSession) stepsOf(items []item, refusals map[datapump.LetterID]string) []step {
+	steps := make([]step, 0, len(items))
+	placed, recreates := true, false
+	for _, x := range items {
+		mark, _ := order.MarkOf(x.change.Extra)
+		s := step{item: x, layout: o.known[place{x.partition, x.change.Space}], position: uint64(mark.Place.Write)}
+		if !s.classify(refusals) {
+			continue
+		}
+		if mark.Place.Deleted != 0 && s.replacesRow() {
+			steps = append(steps, step{item: x, kind: stepDelete, layout: s.layout, position: uint64(mark.Place.Deleted)})
+			s.kind, recreates = stepCreate, true
+		}
+		steps, placed = append(steps, s), placed && mark.Place.Write != 0
+	}
+	switch {
+	case placed:
+		slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.position, b.position) })
+	case !recreates:
+		slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.rank(), b.rank()) })
+	}
+	return steps
+}
+
+// rank derives an order from the foreign keys, for a client that has not sent its own: parents are written before their
+// children, and deletes come last, children first.
+func (s *step) rank() int {
+	const lastDelete = 1 << 20
+	switch {
+	case s.layout == nil:
+		return 0
+	case s.deletes():
+		return lastDelete - s.layout.traits.depth
+	}
+	return s.layout.traits.depth
+}
+
+// classify sets the kind of a step, and reports false if its change leaves the table as it is.
+func (s *step) classify(refusals map[datapump.LetterID]string) bool {
+	c, l := s.change, s.layout
+	switch {
+	case c.Op == space.Claimed && c.Cause != space.NoCause: // a filter has withheld its value
+		s.kind, s.reason = stepRefused, cmp.Or(refusals[datapump.LetterID{Partition: s.partition, Seq: c.Seq}], "the filter has failed on its value")
+	case l == nil:
+		s.kind, s.reason = stepRefused, "its space has been dropped"
+	case l.existing == nil || ofSpace(s.item):
+		s.kind = stepCreated
+	case l.ignores(c), c.Op.OfElements():
+		return false
+	case c.Op == space.Removed:
+		s.kind = stepDelete
+	case c.Op == space.Written:
+		s.kind = stepCreate
+	case c.Before == nil:
+		s.kind = stepUpsert
+	default:
+		s.kind, s.before = stepUpdate, c.Before
+	}
+	return true
+}
+
+// replacesRow reports whether a write that follows a removal in its transaction deletes the row first.
+func (s *step) replacesRow() bool {
+	return (s.kind == stepUpdate || s.kind == stepUpsert) && !s.layout.ignores(&space.Change{Op: space.Removed, Cause: space.Deleted})
+}
+
+// fold returns the net effect of the steps of one entry and the next one. With ofReader, a row that the grid has not
+// written is not its to delete.
+func fold(steps []step, next step, ofReader bool) []step {
+	if len(steps) == 0 {
+		return append(steps, next)
+	}
+	last := &steps[len(steps)-1]
+	switch {
+	case next.kind == stepCreated && (next.change.Kind.IsStructure() || last.change.Kind.IsStructure()):
+		return append(steps, next) // each change of a structure builds on the one before
+	case next.deletes() && steps[0].kind == stepDelete:
+		return steps[:1]
+	case next.deletes() && steps[0].kind == stepCreate && ofReader:
+		return nil
+	case next.deletes():
+		return append(steps[:0], next)
+	case last.kind == stepDelete:
+		return append(steps, next)
+	}
+	switch next.position = last.position; {
+	case next.kind == stepRefused, next.kind == stepCreated:
+	case next.kind == stepUpdate && last.kind == stepUpdate:
+		next.before = last.before
+	case last.kind == stepCreate:
+		next.kind = stepCreate
+	default:
+		next.kind = stepUpsert
+	}
+	*last = next
+	return steps
+}
+
+// wholeRows returns steps whose updates write all fields, and insert a row that is missing.
+func wholeRows(steps []step) []step {
+	steps = slices.Clone(steps)
+	for i := range steps {
+		if steps[i].kind == stepUpdate {
+			steps[i].kind = stepUpsert
+		}
+	}
+	return steps
+}

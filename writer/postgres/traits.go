@@ -1,0 +1,130 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// errAltered is the cause of the *SchemaError for a table that has changed since its catalog was read.
+var errAltered = errors.New("postgres: the table has been altered")
+
+// tableTraits is what makes the order of a table's statements matter.
+type tableTraits struct {
+	// triggers says that it has triggers or rules, which see every statement.
+	triggers bool
+	// constrained are the columns that a foreign key, a unique index or an exclusion constraint looks at, and computed says
+	// that one of them is generated from others.
+	constrained []string
+	computed    bool
+	// refers says that it has a foreign key, and related that it is on either side of one or has a second unique index.
+	refers, related bool
+	// depth is the length of its longest chain of mapped parents, without cycles.
+	depth int
+}
+
+func (t *tableTraits) constrains(column string) bool {
+	return t.computed || slices.Contains(t.constrained, column)
+}
+
+// independent reports whether nothing depends on when the table's rows are written.
+func (t *tableTraits) independent() bool { return !t.triggers && !t.related }
+
+const (
+	// family is the tables $1 with their partitions, each with the table that it is part of.
+	family = `WITH family AS (
+		SELECT root, root AS oid FROM unnest($1::oid[]) root UNION SELECT root, relid FROM unnest($1::oid[]) root, pg_partition_tree(root)) `
+
+	traitsQuery = family + `, constrained AS (
+			SELECT root, attname::text, attgenerated <> '' AS generated FROM family f JOIN pg_attribute ON attrelid = f.oid AND attnum > 0
+			WHERE EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND (conrelid = f.oid AND attnum = ANY (conkey) OR confrelid = f.oid AND attnum = ANY (confkey)))
+				OR EXISTS (SELECT FROM pg_index WHERE indrelid = f.oid AND (indisunique OR indisexclusion) AND (attnum = ANY (indkey) OR EXISTS (
+					SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = indexrelid AND refobjid = f.oid AND refobjsubid = attnum)))
+		), triggers AS (SELECT root, tgdeferrable FROM family f JOIN pg_trigger ON tgrelid = f.oid AND NOT tgisinternal AND tgenabled <> 'D')
+		SELECT c.oid, c.relhasrules OR EXISTS (SELECT FROM triggers WHERE root = c.oid), EXISTS (SELECT FROM triggers WHERE root = c.oid AND tgdeferrable),
+			ARRAY(SELECT DISTINCT attname FROM constrained WHERE root = c.oid), EXISTS (SELECT FROM constrained WHERE root = c.oid AND generated),
+			ARRAY(SELECT DISTINCT confrelid FROM family f JOIN pg_constraint ON conrelid = f.oid AND contype = 'f' WHERE root = c.oid),
+			EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) OR (SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion))
+		FROM pg_class c WHERE c.oid = ANY ($1)`
+
+	// traitsStamp changes with the columns, indexes, triggers and foreign keys of the tables. The last have triggers on both sides.
+	traitsStamp = `SELECT concat(
+		(SELECT string_agg(xmin::text, ' ' ORDER BY attrelid, attnum) FROM pg_attribute WHERE attrelid = ANY ($1) AND attnum > 0), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid = ANY ($1)), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid = ANY ($1)), '/',
+		(SELECT string_agg(to_regclass(name)::oid::text, ' ') FROM unnest($2::text[]) name))`
+)
+
+// traitsRow is a row of traitsQuery.
+type traitsRow struct {
+	OID                uint32
+	Triggers, Deferred bool
+	Constrained        []string
+	Computed           bool
+	Parents            []uint32
+	Related            bool
+}
+
+// readTraitsStamp returns traitsStamp for the mapped tables.
+func (c *catalog) readTraitsStamp(ctx context.Context, tx pgx.Tx) (stamp string, err error) {
+	var names []string
+	for _, l := range c.layouts() {
+		names = append(names, l.table.quoted())
+	}
+	return stamp, tx.QueryRow(ctx, traitsStamp, c.oids(), names).Scan(&stamp)
+}
+
+// readTraits completes the layouts of the mapped tables for an ordered sink.
+func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err error) {
+	if !w.cfg.Ordered {
+		return nil
+	}
+	if c.traitsStamp, err = c.readTraitsStamp(ctx, tx); err != nil {
+		return err
+	}
+	rows, err := tx.Query(ctx, traitsQuery, c.oids())
+	if err != nil {
+		return err
+	}
+	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[traitsRow])
+	parents := map[uint32][]uint32{}
+	for _, t := range tables {
+		parents[t.OID], c.deferredTriggers = t.Parents, c.deferredTriggers || t.Deferred
+	}
+	depths := map[uint32]int{}
+	for _, l := range c.layouts() {
+		if at := slices.IndexFunc(tables, func(t traitsRow) bool { return t.OID == l.oid }); at >= 0 {
+			t := &tables[at]
+			l.traits = tableTraits{
+				triggers: t.Triggers, constrained: t.Constrained, computed: t.Computed,
+				refers: len(t.Parents) > 0, related: t.Related || len(t.Parents) > 0, depth: depthOf(l.oid, parents, depths),
+			}
+		}
+	}
+	return err
+}
+
+// depthOf returns tableTraits.depth by a depth-first search, which depths memoizes.
+func depthOf(table uint32, parents map[uint32][]uint32, depths map[uint32]int) int {
+	if depth, seen := depths[table]; seen {
+		return depth
+	}
+	depths[table] = 0 // a cycle ends here
+	depth := 0
+	for _, parent := range parents[table] {
+		depth = max(depth, depthOf(parent, parents, depths)+1)
+	}
+	depths[table] = depth
+	return depth
+}
+
+// checkTraits fails if a mapped table has changed since the catalog was read.
+func (o *orderedSession) checkTraits() error {
+	stamp, err := o.readTraitsStamp(o.ctx, o.tx)
+	if err != nil || stamp == o.traitsStamp {
+		return err
+	}
+	return &SchemaError{Table: "of the writer", Problem: "a mapped table has changed", Hint: "the sink reads it again and retries", Err: errAltered}
+}
