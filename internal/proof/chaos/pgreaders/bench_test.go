@@ -169,8 +169,13 @@ func BenchmarkLoadMemory(b *testing.B) {
 
 // peakMemory starts a member, and returns its highest live heap during fill, in megabytes. The member
 // collects garbage often, because only a collection measures the heap.
-func (r *rig) peakMemory(fill func()) (peak float64) {
+func (r *rig) peakMemory(fill func()) float64 {
 	r.startGrid(1, "GOGC=10")
+	return r.peakDuring(fill)
+}
+
+// peakDuring returns the highest live heap of the first member during fill, in megabytes.
+func (r *rig) peakDuring(fill func()) (peak float64) {
 	stop := r.background(1, func(context.Context) {
 		time.Sleep(50 * time.Millisecond)
 		response, err := http.Get("http://" + r.members.Door("http", 0) + "/metrics")

@@ -39,11 +39,13 @@ var (
 
 	pgbenchTables = []string{"pgbench_accounts", "pgbench_branches", "pgbench_tellers"}
 	postgres      = pgtest.Shared{Settings: []string{"wal_level = logical", "shared_preload_libraries = pg_stat_statements"}}
+	// killable recovers from a kill without syncing every file, which takes long on a busy disk.
+	killable = pgtest.Shared{Settings: []string{"fsync = off"}}
 )
 
 func TestMain(m *testing.M) {
 	code := binarytest.Share(m.Run)
-	if err := postgres.Close(); err != nil {
+	if err := errors.Join(postgres.Close(), killable.Close()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1
 	}
@@ -58,8 +60,10 @@ type rig struct {
 	members *lab.Lab
 }
 
-func newRig(tb testing.TB) *rig {
-	r := &rig{TB: tb, server: postgres.Server(tb)}
+func newRig(tb testing.TB) *rig { return newRigOn(tb, &postgres) }
+
+func newRigOn(tb testing.TB, server *pgtest.Shared) *rig {
+	r := &rig{TB: tb, server: server.Server(tb)}
 	r.dsn = r.server.NewDatabase(tb)
 	return r
 }
@@ -101,7 +105,11 @@ func (r *rig) execute(cmd *exec.Cmd) (string, error) {
 }
 
 func (r *rig) try(args ...string) (string, error) {
-	return r.execute(exec.CommandContext(r.Context(), r.members.Binary(), append(args, "--timeout", patience.String())...))
+	return r.execute(r.command(append(args, "--timeout", patience.String())...))
+}
+
+func (r *rig) command(args ...string) *exec.Cmd {
+	return exec.CommandContext(r.Context(), r.members.Binary(), args...)
 }
 
 // cli runs a command of the program, which must succeed.
