@@ -98,3 +98,24 @@ func TestOpenAPIArraysHaveItems(t *testing.T) {
 	}
 	walk("", doc)
 }
+
+// The operations that pass admission control describe the header with the client's timeout, and no others do.
+func TestOpenAPIDescribesTheTimeout(t *testing.T) {
+	var doc struct {
+		Paths      map[string]map[string]json.RawMessage `json:"paths"`
+		Components map[string]map[string]json.RawMessage `json:"components"`
+	}
+	if err := json.Unmarshal(openapiDocument, &doc); err != nil {
+		t.Fatal(err)
+	}
+	if text := string(doc.Components["parameters"]["Timeout"]); !strings.Contains(text, `"`+headerTimeout+`"`) {
+		t.Errorf("the parameter does not name %s: %s", headerTimeout, text)
+	}
+	for _, rt := range routes() {
+		_, reads := admissionClasses[rt.op]
+		described := strings.Contains(string(doc.Paths[rt.path][strings.ToLower(rt.method)]), `"#/components/parameters/Timeout"`)
+		if reads != described {
+			t.Errorf("%s %s: reads the header: %v; describes it: %v", rt.method, rt.path, reads, described)
+		}
+	}
+}
