@@ -271,7 +271,7 @@ func (i *fsmSnapshot) Kept() {
 	}
 }
 
-func (i *fsmSnapshot) Close() { i.images, i.moves = nil, nil }
+func (i *fsmSnapshot) Close() { i.images, i.of, i.moves = nil, nil, nil }
 
 // Restore implements replica.StateMachine.
 func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {

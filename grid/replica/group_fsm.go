@@ -27,6 +27,9 @@ const (
 // snapshot.
 const entryOverhead = 64
 
+// errSuperseded ends a snapshot of a state that a restore is about to replace.
+var errSuperseded = errors.New("replica: a snapshot from the leader supersedes this one")
+
 // raftFSM adapts a StateMachine to raft.BatchingFSM. It adds two things that raft lacks: the index
 // that has actually been applied, counting only entries that every replica's FSM sees, and
 // exclusive access to the state between two entries.
@@ -42,11 +45,15 @@ type raftFSM struct {
 	// snapshotBytes is the size of the last snapshot. While the next is written to disk, unwritten is the log
 	// between the two, less what has been written.
 	snapshotBytes, unwritten atomic.Int64
-	deferred                 deferredEntries
-	onStateLost              func(error)     // called when the state cannot be restored; not nil
-	onUnread                 func(error)     // called for an entry written by a later release
-	spawn                    func(func())    // starts a goroutine that the group waits for
-	stop                     <-chan struct{} // closed when the group closes
+	// taking is the snapshot that raft has captured and not yet released, or nil. superseded counts those that
+	// a restore has ended.
+	taking      atomic.Pointer[fsmSnapshot]
+	superseded  atomic.Uint64
+	deferred    deferredEntries
+	onStateLost func(error)     // called when the state cannot be restored; not nil
+	onUnread    func(error)     // called for an entry written by a later release
+	spawn       func(func())    // starts a goroutine that the group waits for
+	stop        <-chan struct{} // closed when the group closes
 
 	// stateSem is a one-slot semaphore that grants access to the state. It is a channel rather than
 	// a mutex so that waiting for it can be canceled.
@@ -259,7 +266,9 @@ func (m *raftFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &fsmSnapshot{machine: m, image: image, applied: m.applied.Load(), bytes: m.logBytes.Swap(0)}, nil
+	c := &fsmSnapshot{machine: m, image: image, applied: m.applied.Load(), bytes: m.logBytes.Swap(0), imageSem: make(chan struct{}, 1)}
+	m.taking.Store(c)
+	return c, nil
 }
 
 // whileStarting runs start, during which raft restores the newest snapshot. If that fails, raft
@@ -323,6 +332,9 @@ func (m *raftFSM) restore(r io.Reader) error {
 	if header[0] != snapshotFormat {
 		return fmt.Errorf("replica: snapshot has format %d, this version reads %d", header[0], snapshotFormat)
 	}
+	if c := m.taking.Load(); c != nil {
+		c.supersede()
+	}
 	m.stateSem <- struct{}{}
 	if m.applied.Load() == 0 && m.lastAtStart.Load() == 0 && !m.isStarting() { // throttle a new replica: the group does not need it yet
 		in.job = pace.Spare(snapshotThrottleBudget, m.stopped)
@@ -358,8 +370,12 @@ type fsmSnapshot struct {
 	applied uint64
 	bytes   int64 // log bytes since the previous snapshot
 	size    int64 // size of the snapshot; set by Export
-	kept    bool  // an in-memory store owns it and will close it
 	job     pace.Job
+
+	// imageSem is a one-slot semaphore that Persist holds. It guards released.
+	imageSem chan struct{}
+	released bool        // the image is closed, or an in-memory store owns it and will close it
+	canceled atomic.Bool // makes a running Persist fail
 }
 
 // snapshotThrottleBudget limits the total time that a snapshot is throttled while it is written to
@@ -369,6 +385,11 @@ const snapshotThrottleBudget = 30 * time.Second
 // Persist writes the snapshot and closes sink. An in-memory store receives the Image itself, and
 // exports it lazily when the snapshot is read.
 func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	c.imageSem <- struct{}{}
+	defer func() { <-c.imageSem }()
+	if c.released {
+		return errors.Join(errSuperseded, sink.Cancel())
+	}
 	memory, ok := sink.(*memorySink)
 	if !ok {
 		if c.bytes >= c.machine.snapshotEvery.Load() { // triggered by log size, so no caller is waiting: throttle it
@@ -378,7 +399,7 @@ func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	}
 	c.markPersisted() // before the store can close the Image; nothing can fail after this point
 	err := memory.keep(c)
-	c.kept = err == nil
+	c.released = err == nil
 	return err
 }
 
@@ -386,7 +407,7 @@ func (c *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 func (c *fsmSnapshot) write(sink raft.SnapshotSink) error {
 	c.machine.unwritten.Store(c.bytes)
 	defer c.machine.unwritten.Store(0)
-	if err := c.Export(sink); err != nil {
+	if err := c.Export(cancelableWriter{sink, &c.canceled}); err != nil {
 		c.machine.logBytes.Add(c.bytes)
 		return errors.Join(err, sink.Cancel())
 	}
@@ -423,9 +444,22 @@ func (c *fsmSnapshot) Close() { c.image.Close() }
 
 // Release is called when raft is done with the snapshot.
 func (c *fsmSnapshot) Release() {
-	if !c.kept {
+	c.imageSem <- struct{}{}
+	defer func() { <-c.imageSem }()
+	if !c.released {
+		c.released = true
 		c.Close()
 	}
+	c.machine.taking.CompareAndSwap(c, nil)
+}
+
+// supersede cancels the snapshot and closes its Image. A throttled export would otherwise keep the old state in
+// memory beside the restored one, for up to snapshotThrottleBudget. It waits for a running Persist, but not for raft's
+// call of Release: before Persist, raft asks its main loop for the configuration, and that loop waits for the restore.
+func (c *fsmSnapshot) supersede() {
+	c.machine.superseded.Add(1)
+	c.canceled.Store(true)
+	c.Release()
 }
 
 // persistFirst writes the group's bootstrap snapshot from image, or from the current state if image
@@ -471,6 +505,19 @@ func (e *exportWriter) Write(p []byte) (int, error) {
 	e.n += int64(n)
 	e.machine.unwritten.Add(-int64(n))
 	return n, err
+}
+
+// cancelableWriter fails with errSuperseded once canceled is set.
+type cancelableWriter struct {
+	w        io.Writer
+	canceled *atomic.Bool
+}
+
+func (c cancelableWriter) Write(p []byte) (int, error) {
+	if c.canceled.Load() {
+		return 0, errSuperseded
+	}
+	return c.w.Write(p)
 }
 
 // restoreReader counts and throttles the bytes of a restore. It releases stateSem while it sleeps.

@@ -202,6 +202,7 @@ func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 	}
 	g.wg.Go(func() {
 		defer in.release()
+		superseded := g.machine.superseded.Load() // raft does not wrap errSuperseded
 		settings := in.raft.ReloadableConfig()
 		settings.TrailingLogs = trailing
 		err := in.raft.ReloadConfig(settings)
@@ -211,7 +212,7 @@ func (g *Group) snapshotSoon(in *instance, trailing uint64) {
 		if err == nil {
 			err = g.snapshot(in.raft, g.machine.overdue)
 		}
-		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) || g.machine.superseded.Load() != superseded {
 			return
 		}
 		select {

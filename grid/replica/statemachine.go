@@ -19,6 +19,8 @@ type StateMachine interface {
 	// must be unchanged. Restore blocks while r does. A new replica may be inspected while it waits
 	// for r, so the state must only change after the last read.
 	//
+	// Before Restore, the group cancels a snapshot that it is taking, and closes its Image.
+	//
 	// A snapshot may contain only a reference to where the state can be loaded from. In that case
 	// Restore returns a non-nil rest, which the group runs in the background, and the state stays
 	// unchanged until rest has built it. Meanwhile the replica takes part in the group, and entries
