@@ -119,8 +119,9 @@ func (m *raftFSM) replayInBackground(logs []*raft.Log) {
 // applyDeferred applies buffered entries until none are left. The caller holds stateSem.
 func (m *raftFSM) applyDeferred() {
 	for logs := m.deferred.take(); len(logs) > 0; logs = m.deferred.take() {
-		for _, l := range logs {
+		for i, l := range logs {
 			m.applyLog(l)
+			logs[i] = nil // a replay would otherwise hold its whole log beside the state
 		}
 		m.notifyApplied()
 	}
