@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,7 +32,8 @@ const leadTime = 10 * time.Second
 // hold chooses running members and holds them until the injury is healed. As much
 // is drawn from r whatever the members do.
 func (v victims) hold(ctx context.Context, j *injury, l *lab.Lab, r *rand.Rand) ([]*lab.Member, error) {
-	order := r.Perm(l.Members())
+	present := l.Present()
+	order := r.Perm(len(present))
 	want := 1
 	switch v {
 	case leader:
@@ -41,19 +43,18 @@ func (v victims) hold(ctx context.Context, j *injury, l *lab.Lab, r *rand.Rand) 
 		}
 		return []*lab.Member{m}, j.hold(l, m)
 	case everyone:
-		for _, m := range l.All() {
-			if err := m.Died(); err != nil {
-				return nil, err
-			}
+		if err := l.Died(); err != nil {
+			return nil, err
 		}
-		return l.All(), j.hold(l, l.All()...)
+		present = slices.DeleteFunc(present, func(m *lab.Member) bool { return !m.Running() }) // it has just left
+		return present, j.hold(l, present...)
 	case minority:
 		want = max(1, (l.Members()-1)/2)
 	}
 	var chosen []*lab.Member
 	var held error
 	for _, i := range order {
-		if m := l.Member(i); len(chosen) < want && m.Running() {
+		if m := present[i]; len(chosen) < want && m.Running() {
 			if err := j.hold(l, m); err != nil {
 				held = errors.Join(held, err)
 				continue

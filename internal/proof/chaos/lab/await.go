@@ -38,6 +38,8 @@ type GroupStatus struct {
 	Term    uint64 `json:"term"`
 	Applied uint64 `json:"applied"`
 	Last    uint64 `json:"last"`
+	// Partitions is how many partitions the replica has.
+	Partitions int `json:"partitions"`
 	// Self is the identity of the replica, Voters those that vote as far as it knows.
 	Self   string   `json:"self"`
 	Voters []string `json:"voters"`
@@ -70,7 +72,7 @@ func Poll(ctx context.Context, within time.Duration, what string, yes func(conte
 
 // Died returns an error if a member has ended that should be running.
 func (l *Lab) Died() error {
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		if err := m.Died(); err != nil {
 			return err
 		}
@@ -100,7 +102,7 @@ func (l *Lab) Leaders(ctx context.Context) (map[string][]int, error) {
 	led := map[string][]int{}
 	groups, serving := map[int]bool{}, map[int]bool{}
 	versions := map[uint64]bool{}
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		var s Status
 		if err := m.Ask(ctx, "status", &s); err != nil {
 			return nil, fmt.Errorf("member %s: %w", m.name, err)
@@ -130,10 +132,11 @@ func (l *Lab) Leaders(ctx context.Context) (map[string][]int, error) {
 }
 
 // Led returns nil if every group that a running member has is led by one, the control group
-// too. Members that do not run may be missing.
+// too. Members that do not run may be missing. In a resizable lab, a group without partitions
+// needs no leader: a new group may wait for a member that is away.
 func (l *Lab) Led(ctx context.Context) error {
 	serving := map[int]bool{}
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		if !m.Running() {
 			continue
 		}
@@ -142,7 +145,9 @@ func (l *Lab) Led(ctx context.Context) error {
 			return fmt.Errorf("member %s: %w", m.name, err)
 		}
 		for _, g := range s.Groups {
-			serving[g.Group] = serving[g.Group] || g.Serving
+			if g.Group == 0 || g.Partitions > 0 || !l.Resizable() {
+				serving[g.Group] = serving[g.Group] || g.Serving
+			}
 		}
 	}
 	for group, led := range serving {
@@ -168,7 +173,7 @@ func (l *Lab) Whole(ctx context.Context) error {
 	}
 	present := map[string]bool{}
 	voters := map[int][]string{} // by who serves the group
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		var s Status
 		if err := m.Ask(ctx, "status", &s); err != nil {
 			return fmt.Errorf("member %s: %w", m.name, err)
@@ -204,13 +209,14 @@ func (l *Lab) AwaitWhole(ctx context.Context) error {
 // Leading returns which groups each member leads, as far as members answer: those
 // that do not are left out.
 func (l *Lab) Leading(ctx context.Context) map[string][]int {
+	members := l.Present()
 	type said struct {
 		name string
 		Status
 		err error
 	}
-	answers := make(chan said, len(l.members))
-	for _, m := range l.members {
+	answers := make(chan said, len(members))
+	for _, m := range members {
 		go func() {
 			s := said{name: m.name}
 			s.err = m.Ask(ctx, "status", &s.Status)
@@ -218,7 +224,7 @@ func (l *Lab) Leading(ctx context.Context) map[string][]int {
 		}()
 	}
 	led := map[string][]int{}
-	for range l.members {
+	for range members {
 		s := <-answers
 		for _, g := range s.Groups {
 			if s.err == nil && g.Serving && g.Group != 0 {
@@ -351,7 +357,7 @@ func (l *Lab) AwaitSettled(ctx context.Context) error {
 // returns it.
 func (l *Lab) Busiest(led map[string][]int) *Member {
 	best := l.members[0]
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		if len(led[m.name]) > len(led[best.name]) {
 			best = m
 		}

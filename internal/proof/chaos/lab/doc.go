@@ -10,6 +10,8 @@
 // of it is seen from outside, and nothing is left of it when the program has ended,
 // however it ends. [Rights] says what of this cannot be done here, and why.
 //
+// A [Resizer] adds two members and removes them again, beside the load and the faults of a test.
+//
 // Members are processes of the program under test, as it is shipped. The lab knows
 // them by their command line, their doors and what they say of themselves; it does
 // not reach into them. What is done to them is chosen elsewhere.

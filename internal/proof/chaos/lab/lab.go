@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,6 +38,8 @@ type Config struct {
 	Members int
 	// Groups is a fixed number of raft groups. With 0 the grid decides: three members form one group.
 	Groups int
+	// Resizable plans two more members, for Lab.Resize. Members, Member and All do not include them.
+	Resizable bool
 	// Spare is the number of further addresses, which are seeds too: see Lab.Move.
 	Spare int
 	// Doors gives the members doors for Redis and HTTP clients.
@@ -59,6 +62,7 @@ type Lab struct {
 	config  Config
 	private bool // inside of namespaces of its own
 	members []*Member
+	joiners []*Member   // those that a Resizer adds
 	pool    []addresses // the members' first ones, and then the spare ones
 	rights  Rights
 	all     processes
@@ -96,11 +100,12 @@ func Open(ctx context.Context, c Config) (*Lab, error) {
 		seeds = append(seeds, a.gossip)
 	}
 	l.pool = addrs
-	for i, a := range addrs[:c.Members] {
+	for i, a := range addrs[:len(addrs)-c.Spare] {
 		m := &Member{lab: l, index: i, name: "m" + strconv.Itoa(i+1), addresses: a, binary: c.Binary}
 		m.plan(strings.Join(seeds, ","))
 		l.members = append(l.members, m)
 	}
+	l.members, l.joiners = slices.Clip(l.members[:c.Members]), l.members[c.Members:]
 	err = l.furnish(ctx)
 	return l, err
 }
@@ -124,6 +129,9 @@ func PeerIP(i int) string { return "127.0.1." + strconv.Itoa(i+1) }
 
 func (l *Lab) addresses(ctx context.Context) ([]addresses, error) {
 	all := make([]addresses, l.config.Members+l.config.Spare)
+	if l.config.Resizable {
+		all = append(all, make([]addresses, joiners)...)
+	}
 	if l.private {
 		for i := range all {
 			ip := PeerIP(i)
@@ -146,7 +154,7 @@ func (l *Lab) addresses(ctx context.Context) ([]addresses, error) {
 // furnish makes folders, clocks and disks. Where there can be no disks all members
 // share the file system of the lab's folder.
 func (l *Lab) furnish(ctx context.Context) error {
-	for _, m := range l.members {
+	for _, m := range l.planned() {
 		if err := errors.Join(os.MkdirAll(m.place(), 0o755), m.SetClock(0)); err != nil {
 			return err
 		}
@@ -157,7 +165,7 @@ func (l *Lab) furnish(ctx context.Context) error {
 	if l.rights.Disk != "" {
 		return nil
 	}
-	for _, m := range l.members {
+	for _, m := range l.planned() {
 		d := &disk{image: filepath.Join(l.config.Folder, m.name+".img"), at: m.place()}
 		err := d.format(ctx, l.config.DiskBytes)
 		if err == nil {
@@ -175,7 +183,7 @@ func (l *Lab) furnish(ctx context.Context) error {
 
 func (l *Lab) unfurnish() error {
 	var err error
-	for _, m := range l.members {
+	for _, m := range l.planned() {
 		if m.disk != nil {
 			err = errors.Join(err, m.disk.unmount(context.Background()), os.Remove(m.disk.image))
 			m.disk = nil
@@ -217,7 +225,7 @@ func (l *Lab) Start(name string, command ...string) (*Process, error) {
 
 // StartAll starts all members that do not run.
 func (l *Lab) StartAll() error {
-	for _, m := range l.members {
+	for _, m := range l.Present() {
 		if err := m.Start(); err != nil {
 			return err
 		}
@@ -227,19 +235,20 @@ func (l *Lab) StartAll() error {
 
 // StopAll asks all members to stop, at once, and waits for them.
 func (l *Lab) StopAll() error {
-	errs := make(chan error, len(l.members))
-	for _, m := range l.members {
+	members := l.Present()
+	errs := make(chan error, len(members))
+	for _, m := range members {
 		go func() { errs <- m.Stop() }()
 	}
 	var err error
-	for range l.members {
+	for range members {
 		err = errors.Join(err, <-errs)
 	}
 	return err
 }
 
 // KillAll kills all members at once.
-func (l *Lab) KillAll() { l.Kill(l.members...) }
+func (l *Lab) KillAll() { l.Kill(l.Present()...) }
 
 // Kill sends SIGKILL to members without a wait in between, and then waits until all
 // of them have ended.
@@ -261,12 +270,12 @@ func (l *Lab) Killed() int { return l.all.killed() }
 // End ends everything, whatever state it is in, and gives the disks back. The
 // folder stays, with the logs and the images of the disks.
 func (l *Lab) End() error {
-	for _, m := range l.members {
+	for _, m := range l.planned() {
 		m.hangUp()
 	}
 	l.all.end()
 	var err error
-	for _, m := range l.members {
+	for _, m := range l.planned() {
 		if m.disk != nil {
 			err = errors.Join(err, m.disk.unmount(context.Background()))
 		}

@@ -34,6 +34,9 @@ type Member struct {
 	binary  string     // the program it is started with; turn guards it
 	current atomic.Pointer[Process]
 
+	// joined and leaving are the state of a member that a Resizer adds.
+	joined, leaving atomic.Bool
+
 	asking sync.Mutex
 	grid   *grid.Grid // a connection to ask it about itself; nil until then
 }
@@ -49,6 +52,9 @@ func (m *Member) plan(seeds string) {
 	}
 	if c.Groups != 0 {
 		m.command = append(m.command, "--groups", strconv.Itoa(c.Groups))
+	}
+	if c.Resizable {
+		m.command = append(m.command, "--partitions", strconv.Itoa(resizePartitions))
 	}
 	resp, http := "-", "-"
 	if c.Doors {
@@ -173,13 +179,13 @@ func (m *Member) Kill() {
 	}
 }
 
-// Died returns an error if the member has ended.
+// Died returns an error if the member has ended, unless a [Resizer] has told it to leave.
 func (m *Member) Died() error {
 	p := m.Process()
 	switch {
 	case p == nil:
 		return fmt.Errorf("lab: member %s was never started", m.name)
-	case p.Running():
+	case p.Running(), m.hasLeft():
 		return nil
 	}
 	return fmt.Errorf("lab: member %s ended: %w: %s", m.name, errors.Join(ErrEnded, p.Err()), p.Tail())

@@ -55,7 +55,7 @@ func Open(t testing.TB, c lab.Config) *lab.Lab {
 		if !t.Failed() {
 			return
 		}
-		for _, m := range l.All() {
+		for _, m := range l.Present() {
 			if p := m.Process(); p != nil {
 				t.Logf("%s, %s: %s", m.Name(), m.State(), p.Tail())
 			}

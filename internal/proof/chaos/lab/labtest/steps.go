@@ -16,6 +16,9 @@ import (
 // startTime bounds the start of members and a first connection, on a loaded machine too.
 const startTime = 3 * time.Minute
 
+// resizePoll is how often AwaitResized checks.
+const resizePoll = 100 * time.Millisecond
+
 // Must ends the test at an error.
 func Must(t testing.TB, err error) {
 	t.Helper()
@@ -55,6 +58,33 @@ func StartWhole(t testing.TB, l *lab.Lab) {
 	t.Helper()
 	StartReady(t, l)
 	Await(t, startTime, "all replicas vote", l.Whole)
+}
+
+// Resize starts a [lab.Resizer] if the lab is resizable. Keep the load and the faults going until resizing returns
+// false. Its first call lets no further cycle begin, and it ends the test if a cycle has failed.
+func Resize(t testing.TB, l *lab.Lab) (resizing func() bool) {
+	if !l.Resizable() {
+		return func() bool { return false }
+	}
+	r := l.Resize(t.Context())
+	t.Cleanup(r.Close)
+	return func() bool {
+		t.Helper()
+		if !r.Finish() {
+			return true
+		}
+		cycles, err := r.Wait()
+		Must(t, err)
+		t.Logf("cycles of growing and shrinking: %d", cycles)
+		return false
+	}
+}
+
+// AwaitResized blocks until resizing, a result of [Resize], returns false.
+func AwaitResized(resizing func() bool) {
+	for resizing() {
+		time.Sleep(resizePoll)
+	}
 }
 
 // Dial retries connect, such as [lab.Lab.Connect], until it returns a handle, which is closed with the test.
