@@ -313,6 +313,9 @@ func (r *run) finish(ctx context.Context) error {
 	if err := r.Workload.Finish(finishing, r.lab, r.history); err != nil {
 		return &brokenError{fmt.Errorf("final reads: %w", err)}
 	}
+	if err := awaitExpiry(finishing, r.lab); err != nil {
+		return &brokenError{err}
+	}
 	if err := r.lab.AwaitSettled(finishing); err != nil {
 		return &brokenError{err}
 	}

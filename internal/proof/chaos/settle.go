@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
@@ -53,6 +56,52 @@ func replicasEqual(ctx context.Context, l *lab.Lab) error {
 		return nil
 	})
 	return errors.Join(err, differ)
+}
+
+// expiryHorizon separates the deduplication records of calls without a request id, which last half a minute, from
+// those that last an hour.
+const expiryHorizon = time.Minute
+
+// awaitExpiry waits until no deduplication record is about to expire. It could otherwise do so after the grid was read,
+// and then seem to be missing from the stores.
+func awaitExpiry(ctx context.Context, l *lab.Lab) (err error) {
+	g, err := l.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, g.Close()) }()
+	return lab.Poll(ctx, finishTime, "wait until deduplication records have expired", func(ctx context.Context) error {
+		left, err := lastExpiry(ctx, g)
+		if err != nil || left == 0 {
+			return err
+		}
+		return errors.Join(fmt.Errorf("one had %s left", left), rest(ctx, left+time.Second))
+	})
+}
+
+// lastExpiry returns the longest lease within expiryHorizon that a deduplication record has left, or 0.
+func lastExpiry(ctx context.Context, g *grid.Grid) (last time.Duration, err error) {
+	def, err := g.Describe(ctx, access.AnswerSpace)
+	if errors.Is(err, grid.ErrNoSpace) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	clocks := make([]space.Time, g.Partitions())
+	for p := range clocks {
+		if clocks[p], err = g.Clock(ctx, space.PartitionID(p)); err != nil {
+			return 0, err
+		}
+	}
+	for e, err := range g.Query(ctx, def.Name, nil, grid.QueryOptions{AllowScan: true}) {
+		if err != nil {
+			return 0, err
+		}
+		if left := e.Deadline.Sub(clocks[def.PartitionOf(e.Key, len(clocks))]); e.Deadline != 0 && left < expiryHorizon {
+			last = max(last, left)
+		}
+	}
+	return last, nil
 }
 
 // stores stops the members and compares their stores with what the grid had.
