@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
@@ -12,6 +13,13 @@ import (
 type Column struct {
 	Name   string
 	Faults []fault.Fault
+}
+
+// AllowsResize reports whether the column has only kills and power failures, which a lab.Resizer can run beside.
+func (c Column) AllowsResize() bool {
+	return !slices.ContainsFunc(c.Faults, func(f fault.Fault) bool {
+		return !strings.HasPrefix(f.Name(), "kill-") && !strings.HasPrefix(f.Name(), "power-")
+	})
 }
 
 // Pair is a workload and the faults it is put under.

@@ -30,7 +30,8 @@ type Result struct {
 	Workload string           `json:"workload"`
 	Fault    string           `json:"fault"` // names, joined by +
 	Seed     uint64           `json:"seed"`
-	Groups   int              `json:"groups,omitempty"` // absent: the grid's default
+	Groups   int              `json:"groups,omitempty"`  // absent: the grid's default
+	Resizes  int              `json:"resizes,omitempty"` // cycles of growing and shrinking
 	Outcome  Outcome          `json:"outcome"`
 	Reason   string           `json:"reason,omitempty"` // of every outcome but passed
 	Verdict  workload.Verdict `json:"verdict"`

@@ -37,6 +37,8 @@ const (
 	strikeTime = 90 * time.Second
 	// strikesTime bounds a run that goes by the number of its faults, for each.
 	strikesTime = 20 * time.Second
+	// resizePause is added to each pause of a run that resizes, because no data moves until all members are back.
+	resizePause = 3 * time.Second
 )
 
 // Config describes a run.
@@ -57,7 +59,10 @@ type Config struct {
 	Members int
 	// Groups is a fixed number of raft groups. With 0, [Run] chooses by the seed between the grid's
 	// default and one group per member.
-	Groups  int
+	Groups int
+	// Resize grows the grid by two members and shrinks it again under the faults, which go on until it has its first
+	// size again. It needs DefaultMembers, no Groups, and a column that [Column.AllowsResize].
+	Resize  bool
 	Clients int
 	Rate    float64
 	MinRate float64
@@ -103,7 +108,9 @@ const historyName = "history.jsonl"
 // ended; whatever the run shows, also that it shows nothing, is in the Result.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	cfg = cfg.withDefaults()
-	setDefault(&cfg.Groups, groupsOfSeed(cfg.Seed, cfg.Members))
+	if !cfg.Resize {
+		setDefault(&cfg.Groups, groupsOfSeed(cfg.Seed, cfg.Members))
+	}
 	r := &run{Config: cfg, began: time.Now(), schedule: newSchedule(cfg.Seed, cfg.Column.Faults)}
 	r.result = Result{Workload: cfg.Workload.Name(), Fault: cfg.Column.Name, Seed: cfg.Seed, Groups: cfg.Groups}
 	if err := os.MkdirAll(cfg.Folder, 0o755); err != nil {
@@ -137,6 +144,7 @@ type run struct {
 	began    time.Time
 	schedule *schedule
 	lab      *lab.Lab
+	resizer  *lab.Resizer // nil without Resize
 	history  *workload.History
 	load     time.Duration // how long the clients worked
 	result   Result
@@ -190,7 +198,7 @@ func openLab(ctx context.Context, c *Config, diskBytes int64) (*lab.Lab, error) 
 	}
 	l, err := lab.Open(ctx, lab.Config{
 		Folder: folder, Binary: c.Binary, Command: command, Members: c.Members, Groups: c.Groups, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
-		Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
+		Resizable: c.Resize, Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
 	})
 	if err != nil {
 		return nil, err
@@ -235,28 +243,47 @@ func (r *run) faults(ctx context.Context, began time.Time) error {
 	if err := rest(ctx, r.Warm); err != nil {
 		return err
 	}
-	for end := time.Now().Add(r.Under); len(r.Column.Faults) > 0 && r.more(end); {
-		s := r.schedule.next()
-		if err := r.strike(ctx, s, began); err != nil {
-			return err
-		}
-		pause := s.pause
-		if r.Strikes == 0 {
-			pause = min(pause, max(0, time.Until(end)))
-		}
-		if err := rest(ctx, pause); err != nil {
-			return err
-		}
+	if r.Resize {
+		r.resizer = r.lab.Resize(ctx)
+		defer r.resizer.Close()
 	}
-	if len(r.Column.Faults) == 0 {
-		if err := rest(ctx, r.Under); err != nil {
-			return err
+	if err := r.strikeAll(ctx, began); err != nil {
+		return err
+	}
+	if r.Resize {
+		var err error
+		if r.result.Resizes, err = r.resizer.Wait(); err != nil {
+			return &brokenError{err}
 		}
 	}
 	if err := r.recovered(ctx); err != nil {
 		return err
 	}
 	return rest(ctx, r.Calm)
+}
+
+// strikeAll follows the schedule to its end, and then to the end of a resize.
+func (r *run) strikeAll(ctx context.Context, began time.Time) error {
+	if len(r.Column.Faults) == 0 {
+		return rest(ctx, r.Under)
+	}
+	for end := time.Now().Add(r.Under); r.more(end) || r.Resize && !r.resizer.Finish(); {
+		s := r.schedule.next()
+		if err := r.strike(ctx, s, began); err != nil {
+			return err
+		}
+		pause := s.pause
+		switch {
+		case r.Resize:
+			pause += resizePause
+		case r.Strikes == 0:
+			pause = min(pause, max(0, time.Until(end)))
+		}
+		if err := rest(ctx, pause); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // more reports whether the schedule goes on.

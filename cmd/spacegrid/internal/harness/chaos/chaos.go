@@ -60,6 +60,7 @@ type flags struct {
 	under   time.Duration
 	strikes int
 	verbose bool
+	resize  bool // only of chaos run
 }
 
 func (f *flags) register(c *cobra.Command) {
@@ -97,7 +98,7 @@ func (f *flags) model(a *cli.App) (chaos.Config, error) {
 	}
 	return chaos.Config{
 		Seed: f.seed, Binary: binary, Members: f.members, Groups: f.groups, Clients: f.clients, Rate: f.rate, MinRate: f.minRate,
-		Under: f.under, Strikes: f.strikes, Logger: log,
+		Under: f.under, Strikes: f.strikes, Resize: f.resize, Logger: log,
 	}, nil
 }
 
@@ -202,6 +203,9 @@ func runCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if f.resize && (f.members != chaos.DefaultMembers || f.groups != 0 || !all[0].Column.AllowsResize()) {
+				return cli.Usagef("--resize: leave out --members and --groups, and give kills, power failures or none as --fault")
+			}
 			return matrix(c.Context(), a, &f, chaos.MatrixConfig{Pairs: all, Rounds: times}, "")
 		},
 	}
@@ -209,6 +213,7 @@ func runCommand(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&what, "workload", "register", "what clients do")
 	c.Flags().StringVar(&faults, "fault", "kill-leader", "what is done to the cluster: a family, one fault, several joined by + to be drawn from, or none")
 	c.Flags().IntVar(&times, "times", 1, "how many runs, each with the next seed")
+	c.Flags().BoolVar(&f.resize, "resize", false, "grow from 3 members to 5 and shrink again; the faults go on until that is done")
 	return c
 }
 
