@@ -51,6 +51,7 @@ type world struct {
 
 	mu      sync.Mutex
 	members []*member
+	joiners []*member // the members that resize has added, while they are there
 
 	transfers atomic.Int64 // transactions under way
 	formed    atomic.Bool  // elections before do not count
@@ -201,11 +202,18 @@ func (w *world) heard(r slog.Record) {
 	}
 }
 
+// present returns the first members and the joiners, whether or not they run.
+func (w *world) present() []*member {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Concat(w.members, w.joiners)
+}
+
 // running returns the members that run.
 func (w *world) running() (ms []*member, gs []*grid.Grid) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, m := range w.members {
+	for _, m := range slices.Concat(w.members, w.joiners) {
 		if m.life != nil {
 			ms, gs = append(ms, m), append(gs, m.life.g)
 		}

@@ -39,8 +39,8 @@ func (w *world) fault(which int) {
 		w.cutOneWay(o.name, m.name)
 		rest(300*time.Millisecond, 2*time.Second)
 	case 5: // all is slow, and connections break
-		for _, a := range w.members {
-			for _, b := range w.members {
+		for _, a := range w.present() {
+			for _, b := range w.present() {
 				w.net.Delay(a.name, b.name, time.Duration(w.rng.Int64N(int64(300*time.Millisecond))))
 			}
 		}
@@ -69,17 +69,22 @@ func (w *world) fault(which int) {
 
 // target returns a member to trouble, mostly one that leads a partition.
 func (w *world) target() *member {
-	m := w.members[w.rng.IntN(len(w.members))]
+	m := w.anyMember()
 	if w.rng.IntN(4) == 0 {
 		return m
 	}
-	for range 2 * len(w.members) {
+	for range 2 * len(w.present()) {
 		if w.leads(m) {
 			return m
 		}
-		m = w.members[w.rng.IntN(len(w.members))]
+		m = w.anyMember()
 	}
 	return m
+}
+
+func (w *world) anyMember() *member {
+	present := w.present()
+	return present[w.rng.IntN(len(present))]
 }
 
 func (w *world) leads(m *member) bool {
@@ -101,7 +106,7 @@ func (w *world) serves(g *grid.Grid, id cluster.GroupID) bool {
 
 func (w *world) other(m *member) *member {
 	for {
-		if o := w.members[w.rng.IntN(len(w.members))]; o != m {
+		if o := w.anyMember(); o != m {
 			return o
 		}
 	}
@@ -117,7 +122,7 @@ func (w *world) isolate(m *member, clientsToo bool) {
 	if m.life != nil && w.leads(m) {
 		w.reached.Note(LeaderIsolated)
 	}
-	for _, o := range w.members {
+	for _, o := range w.present() {
 		if o != m {
 			w.cutOneWay(m.name, o.name)
 			w.cutOneWay(o.name, m.name)
@@ -132,7 +137,7 @@ func (w *world) isolate(m *member, clientsToo bool) {
 
 // oneWay cuts the links from a member, or those to it.
 func (w *world) oneWay(m *member, from bool) {
-	for _, o := range w.members {
+	for _, o := range w.present() {
 		switch {
 		case o == m:
 		case from:
@@ -146,7 +151,7 @@ func (w *world) oneWay(m *member, from bool) {
 // heal makes all links whole, though not of equal length.
 func (w *world) heal() {
 	hosts := []string{}
-	for _, m := range w.members {
+	for _, m := range w.present() {
 		hosts = append(hosts, m.name)
 	}
 	for i := range clients {
@@ -178,13 +183,14 @@ func (w *world) restart(m *member) {
 
 // powerFailure crashes all members at once.
 func (w *world) powerFailure() {
-	for _, m := range w.members {
+	for _, m := range w.present() {
 		w.crash(m)
 	}
 	w.reached.Note(PowerFailed)
 	time.Sleep(time.Duration(w.rng.Int64N(int64(2 * time.Second))))
-	for _, i := range w.rng.Perm(len(w.members)) {
-		w.start(w.members[i])
+	present := w.present()
+	for _, i := range w.rng.Perm(len(present)) {
+		w.start(present[i])
 	}
 }
 

@@ -71,3 +71,21 @@ func TestMovesUnderFaults(t *testing.T) {
 	}
 	t.Logf("reached\n%s", &all)
 }
+
+// The usual clients and the atomicity workload keep their guarantees while three members grow to five and shrink
+// again under faults. Even seeds run the first, and odd seeds the second.
+func TestResizeUnderFaults(t *testing.T) {
+	if *runTime == 0 && *onlySeed == 0 {
+		t.Skip("run it with make sim-resize")
+	}
+	first := max(*onlySeed, 1)
+	for start, seed := time.Now(), first; seed == first || time.Since(start) < *runTime && !t.Failed(); seed++ {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			if seed%2 == 0 {
+				sim.Run(t, sim.Derive(seed).Resized())
+			} else {
+				sim.RunAtomicity(t, sim.DeriveAtomicity(seed).Resized())
+			}
+		})
+	}
+}

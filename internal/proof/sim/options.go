@@ -39,6 +39,8 @@ type Options struct {
 	Length time.Duration
 	// Moving: partitions move and groups come and go during the faults.
 	Moving bool
+	// Resizing: three members with one group grow to five and shrink again during the faults. See [Options.Resized].
+	Resizing bool
 	// Alone: the first member is the whole grid, with clients in its process, until the others join it
 	// at the end. Its only faults are those of its disk and its power. It needs Disk.
 	Alone bool
@@ -69,6 +71,13 @@ func Derive(seed uint64) Options {
 	return o
 }
 
+// Resized returns the options for a grid of three with the default groups that grows and shrinks.
+func (o Options) Resized() Options {
+	o.Members, o.Copies, o.DefaultGroups, o.Disk = defaultSize, defaultSize, true, true
+	o.Resizing, o.Moving, o.Alone = true, false, false
+	return o
+}
+
 // groups returns the value for grid.Config.Groups. Strikes need a second group to move partitions to.
 func (o Options) groups() int {
 	if o.Alone || o.DefaultGroups && o.Strikes == nil {
@@ -81,6 +90,8 @@ func (o Options) groups() int {
 func (o Options) String() string {
 	test := "'TestClusters$'"
 	switch {
+	case o.Resizing:
+		test = "TestResizeUnderFaults"
 	case o.Atomicity:
 		test = "TestAtomicity"
 	case o.Moving:

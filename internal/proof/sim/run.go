@@ -109,8 +109,12 @@ func (w *world) run(c *crowd) *remains {
 	return w.collect()
 }
 
-// injectFaults injects one fault after the other for the length of the run.
+// injectFaults injects one fault after the other for the length of the run, or until it has been resized.
 func (w *world) injectFaults() {
+	if w.o.Resizing {
+		w.resize()
+		return
+	}
 	// The rest is drawn; these are part of every run.
 	always := []int{isolation, powerLoss, diskLoss}
 	for start := time.Now(); time.Since(start) < w.o.Length || len(always) > 0; {
