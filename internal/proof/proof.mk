@@ -7,21 +7,24 @@ BURST  ?= 10m# in pump-faults: how long the tenfold load lasts
 ORDERS ?= 20# in upgrade: the number of random orders in which members are replaced
 DATA   ?=# the input file of queries and cities
 
-RAFT_GROUPS ?= 1 3# in transactions and backups: one run for each of these numbers of groups
+RAFT_GROUPS ?= 1 3 resize# in transactions and backups: one run for each number of groups; resize grows 3 members to 5 and shrinks them
 
 .PHONY: model sim sim-atomicity sim-alone security security-faults security-cost security-clients redis-diff bugs trial takes claims
 .PHONY: archive queries cities tickets mistakes auction chaos-smoke chaos power damage pump-faults soak upgrade upgrade-smoke elastic
 .PHONY: elastic-faults elastic-throughput sim-moves mixed failover compare alarms alarms-calm counts console console-shots console-cost
-.PHONY: replicated console-large alerts
+.PHONY: replicated console-large alerts sim-resize chaos-resize
 
 model: ## compare a partition with its model for TIME or ten million operations, from SEED
 	$(GO) test -C grid/space -count=1 -timeout 0 -run '^TestModelForLong$$' -model.time=$(TIME) -model.seed=$(SEED)
 
-sim: sim-atomicity ## run whole clusters in memory, with faults, for TIME from SEED on; sim-atomicity first
+sim: sim-atomicity sim-resize ## run whole clusters in memory, with faults, for TIME from SEED on; sim-atomicity and sim-resize first
 	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestClustersForLong$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 sim-atomicity: ## in memory: pipelines, MULTI, transactions and handlers on the same keys, for TIME from SEED on
 	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAtomicity$$' -sim.time=$(TIME) -sim.seed=$(SEED)
+
+sim-resize: ## in memory: 3 members grow to 5 and shrink again under faults, for TIME from SEED on
+	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestResizeUnderFaults$$' -sim.time=$(TIME) -sim.seed=$(SEED)
 
 sim-alone: ## in memory: a single member whose disk stalls and whose power fails, for TIME from SEED on
 	$(GO) test -tags proof ./internal/proof/sim -count=1 -timeout 0 -v -run '^TestAMemberAlone$$' -sim.time=$(TIME) -sim.seed=$(SEED)
@@ -82,11 +85,16 @@ auction: ## the auction under load, restarts and kills; receipts, grid and Postg
 chaos-smoke: bin/spacegrid ## real processes under each family of faults, once (5 minutes)
 	bin/spacegrid chaos matrix --smoke --rounds 1 --under 8s
 
-chaos: bin/spacegrid ## every workload under every family of faults, for 60 minutes; resumes if interrupted
-	bin/spacegrid chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
+chaos-resize: bin/spacegrid ## the serializability workloads under kills, while 3 members grow to 5 and shrink again
+	@for workload in list atomicity; do bin/spacegrid chaos run --workload $$workload --fault kill --resize $(ARGS) || exit 1; done
 
-power: bin/spacegrid ## power failure of all members at once, 50 times under load; with one group and with three in turn
+chaos: bin/spacegrid ## every workload under every family of faults, for 60 minutes; resumes if interrupted; then chaos-resize
+	bin/spacegrid chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
+	$(MAKE) chaos-resize ARGS=
+
+power: bin/spacegrid ## power failure of all members at once, 50 times under load; with one group and with three in turn; then while the grid resizes
 	bin/spacegrid chaos run --workload set --fault power-all --times 10 --strikes 5 $(ARGS)
+	bin/spacegrid chaos run --workload set --fault power-all --strikes 5 --resize
 
 damage: bin/spacegrid ## every kind of damage to every kind of file of one member
 	bin/spacegrid chaos damage $(ARGS)

@@ -174,13 +174,14 @@ func (l *transferLoad) finish() []transfer {
 func backUpTransfers(t *testing.T, s3 *s3Server, url string) []transfer {
 	s := newSource(t)
 	load := s.startTransfers(t, url)
-	s.killLeaders(t)
+	resizing := labtest.Resize(t, s.Lab)
+	s.killLeaders(t, func() bool { return false })
 	gone := time.Now()
 	must(t, s3.process.Signal(syscall.SIGSTOP))
 	time.Sleep(*away)
 	back := time.Now()
 	must(t, s3.process.Signal(syscall.SIGCONT))
-	s.killLeaders(t)
+	s.killLeaders(t, resizing)
 	all := load.finish()
 	_, err := s.backup(t, "now", "b")
 	must(t, err)
@@ -214,11 +215,13 @@ func move(tx *grid.Tx, bank *grid.Space[entry], receipt string) error {
 	return bank.In(tx).Write(entry{ID: receipt})
 }
 
-// killLeaders kills one member after another for faultTime. With three groups each leads one, and one member hosts the backup.
-func (s stage) killLeaders(t *testing.T) {
-	for i, began := 0, time.Now(); time.Since(began) < faultTime; i++ {
+// killLeaders kills one member after another for faultTime, and then while more returns true. With several groups each
+// leads one, and one member hosts the backup.
+func (s stage) killLeaders(t *testing.T, more func() bool) {
+	for i, began := 0, time.Now(); time.Since(began) < faultTime || more(); i++ {
 		time.Sleep(killPause)
-		s.restart(t, s.Member(i%s.Members()))
+		present := s.Present()
+		s.restart(t, present[i%len(present)])
 	}
 }
 

@@ -37,6 +37,7 @@ const (
 var (
 	weed   = flag.String("backups.weed", "", "the program of SeaweedFS; without it only the short form runs")
 	groups = flag.Int("backups.groups", 1, "raft groups of the grid that is backed up; 1 is the grid's default")
+	resize = flag.Bool("backups.resize", false, "grow the default grid to five members and shrink it again while it is backed up")
 )
 
 func TestMain(m *testing.M) { labtest.Main(m) }
@@ -106,6 +107,11 @@ func newStage(t testing.TB, members int, flags ...string) stage {
 
 // newSource starts the three members whose grid is backed up.
 func newSource(t testing.TB) stage {
+	if *resize {
+		s := stage{labtest.Open(t, lab.Config{Members: 3, DiskBytes: -1, Resizable: true})}
+		s.start(t)
+		return s
+	}
 	if *groups == 1 {
 		return newStage(t, 3)
 	}
@@ -137,7 +143,7 @@ func (s stage) addBackup(t testing.TB, url string, flags ...string) {
 
 // logs returns the logs of all members.
 func (s stage) logs(t testing.TB) (all string) {
-	for _, m := range s.All() {
+	for _, m := range s.Present() {
 		b, err := os.ReadFile(m.Process().Log())
 		must(t, err)
 		all += string(b)

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"hash/crc32"
 	"math/rand/v2"
-	"sync"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
@@ -42,6 +41,10 @@ func TestReplay(t *testing.T) {
 	for _, l := range layouts {
 		t.Run(l.name, l.run)
 	}
+	if *total > 0 { // a cycle takes too long for the short form
+		l := layout{name: "resize", share: 1, rounds: roundsPerFault, members: 3, faults: true, resizes: true}
+		t.Run(l.name, l.run)
+	}
 	if *founder != "" {
 		l := layout{name: "founded", share: 10, rounds: 35, members: 3, groups: 3, founded: true}
 		t.Run(l.name, l.run)
@@ -50,14 +53,14 @@ func TestReplay(t *testing.T) {
 
 func (l layout) run(t *testing.T) {
 	m, s := startModel(t), startStage(t, l)
-	var fault sync.WaitGroup
-	defer fault.Wait()
+	injector := faultInjector{stage: s}
+	defer injector.running.Wait()
+	resizing := labtest.Resize(t, s.lab)
 	var sum tally
-	for n := max(*onlyRound, 0); sum.failed < *maxFailures && (n == *onlyRound || n < l.rounds || sum.outcomes[done] < *total*l.share/100); n++ {
+	for n := max(*onlyRound, 0); sum.failed < *maxFailures && (n == *onlyRound || n < l.rounds || sum.outcomes[done] < *total*l.share/100 || resizing()); n++ {
 		r, midway := l.newRound(s, n), func() {}
-		if l.faults && n%roundsPerFault == 0 {
-			fault.Wait()
-			midway = func() { fault.Go(func() { s.inject(n / roundsPerFault) }) }
+		if l.faults {
+			midway = injector.forRound(n)
 		}
 		s.play(r, midway)
 		sum.judge(s, r, m)

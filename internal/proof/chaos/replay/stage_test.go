@@ -51,6 +51,7 @@ type layout struct {
 	members, groups int // without groups, the grid decides: three members form one
 	secured         bool
 	faults          bool
+	resizes         bool   // from three members to five and back, under its faults
 	archive         string // a release whose data directory the member starts from
 	founded         bool   // by the program of -replay.founder
 }
@@ -69,7 +70,7 @@ func startStage(t *testing.T, l layout) *stage {
 	if l.secured {
 		flags = append(flags, "--secure")
 	}
-	s := &stage{t: t, lab: labtest.Open(t, lab.Config{Members: l.members, Doors: true, DiskBytes: -1, Flags: flags})}
+	s := &stage{t: t, lab: labtest.Open(t, lab.Config{Members: l.members, Doors: true, DiskBytes: -1, Flags: flags, Resizable: l.resizes})}
 	switch {
 	case l.archive != "":
 		s.unpack(l.archive)

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
 // A MULTI over two partitions does not starve beside plain writers of one of its keys, nor they beside
@@ -51,8 +52,10 @@ func multiBesideWriters(t *testing.T) {
 			return nil
 		})
 	}
+	resizing := s.resize(t)
 	// The full time is longer than a member tries a MULTI before it replies TRYAGAIN.
 	time.Sleep(sized(15 * time.Second))
+	labtest.AwaitResized(resizing)
 	l.Stop()
 	a, b := value(ports[0].Get(t.Context(), "a").Int64())(t), value(ports[0].Get(t.Context(), "b").Int64())(t)
 	if a != incrs.Load()+multis.Load() || b != multis.Load() {

@@ -36,6 +36,7 @@ const (
 var (
 	percent  = flag.Int("transactions.size", 0, "run at this percentage of the full size; 0 runs the short form")
 	groups   = flag.Int("transactions.groups", members, "raft groups of the full form; 1 is the grid's default")
+	resize   = flag.Bool("transactions.resize", false, "grow the default grid to five members and shrink it again, in the parts that allow it")
 	released = flag.String("transactions.released", "", "the program of release 0.4.6")
 )
 
@@ -73,6 +74,9 @@ func TestTransactions(t *testing.T) {
 	}
 	t.Run("multi", multiBesideWriters)
 	t.Run("killed_caller", killedCaller)
+	if *resize {
+		return
+	}
 	t.Run("cold_start", coldStart)
 	t.Run("old_member", oldMember)
 	t.Run("old_client", oldClient)
@@ -86,7 +90,7 @@ type stage struct {
 
 // planStage returns a stage whose members are not started yet.
 func planStage(t *testing.T) *stage {
-	config := lab.Config{Members: members, Groups: *groups, DiskBytes: -1, Doors: true}
+	config := lab.Config{Members: members, Groups: *groups, DiskBytes: -1, Doors: true, Resizable: *resize}
 	if oneGroup(t) {
 		config.Groups = 0
 	}
@@ -95,7 +99,7 @@ func planStage(t *testing.T) *stage {
 
 // oneGroup reports whether a part runs with the default of a new grid. In the short form, one of the two does.
 func oneGroup(t *testing.T) bool {
-	return *groups == 1 || short() && strings.HasSuffix(t.Name(), "/backups")
+	return *groups == 1 || *resize || short() && strings.HasSuffix(t.Name(), "/backups")
 }
 
 func newStage(t *testing.T) *stage {
@@ -108,6 +112,9 @@ func newStage(t *testing.T) *stage {
 func (s *stage) start(t *testing.T) {
 	labtest.StartWhole(t, s.Lab)
 }
+
+// resize is labtest.Resize for this stage.
+func (s *stage) resize(t *testing.T) (resizing func() bool) { return labtest.Resize(t, s.Lab) }
 
 // dial returns a new remote handle, which is closed with the test.
 func (s *stage) dial(t *testing.T) *grid.Grid {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -103,7 +104,7 @@ func readsOfOneMoment(t *testing.T) {
 	}
 	transfers := b.transfer(t, s)
 	b.awaitTransfers(t, 10)
-	kills := s.killLeaders(transfers)
+	kills, resizing := s.killLeaders(transfers), s.resize(t)
 	readers := newLoad(t)
 	for _, k := range kinds {
 		if short() {
@@ -137,6 +138,7 @@ func readsOfOneMoment(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+	labtest.AwaitResized(resizing)
 	b.awaitTransfers(t, 10) // beside the readers
 	readers.Stop()
 	transfers.Stop()
@@ -242,7 +244,11 @@ func backupsOfOneMoment(t *testing.T) {
 		t.Run(filepath.Base(b.file), func(t *testing.T) {
 			s := planStage(t)
 			for _, m := range s.All() {
-				value(run(t.Context(), s.Binary(), "store", "restore", b.file, m.Dir(), "--member", m.Name()))(t)
+				args := []string{"store", "restore", b.file, m.Dir()}
+				if !*resize { // with --member, a backup of five members waits for all five
+					args = append(args, "--member", m.Name())
+				}
+				value(run(t.Context(), s.Binary(), args...))(t)
 			}
 			must(t, s.StartAll())
 			must(t, s.AwaitReady(t.Context()))
@@ -261,13 +267,18 @@ func backupsOfOneMoment(t *testing.T) {
 // backupPause spreads the backups over several kills.
 const backupPause = 700 * time.Millisecond
 
+// resizePause is added to it in a grid that resizes, to spread them over a cycle.
+const resizePause = 3 * time.Second
+
 func makeBackups(t *testing.T, dir string) (backups []backup) {
 	s := newStage(t)
 	bank := s.openBank(t)
 	transfers := bank.transfer(t, s)
-	kills, failed := s.killLeaders(transfers), 0
-	for len(backups) < sized(backupsWanted) {
-		time.Sleep(backupPause)
+	kills, resizing, failed := s.killLeaders(transfers), s.resize(t), 0
+	for len(backups) < sized(backupsWanted) || resizing() {
+		if time.Sleep(backupPause); *resize {
+			time.Sleep(resizePause)
+		}
 		b := backup{file: filepath.Join(dir, fmt.Sprintf("backup-%d", len(backups)+1))}
 		await(t, "make a backup", func(context.Context) error {
 			ctx, cancel := context.WithTimeout(t.Context(), requestTime)

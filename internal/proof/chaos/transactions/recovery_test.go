@@ -80,9 +80,9 @@ func killedCaller(t *testing.T) {
 	accounts := s.accounts(t)
 	var wait longest
 	var transfers int64
-	rounds, locked := 0, 0
+	rounds, locked, resizing := 0, 0, s.resize(t)
 	// A kill may fall between commits. Go on for a while if all of them did.
-	for ; rounds < sized(callersKilled) || locked == 0 && !oneGroup(t) && rounds < callersKilled; rounds++ {
+	for ; rounds < sized(callersKilled) || locked == 0 && !oneGroup(t) && rounds < callersKilled || resizing(); rounds++ {
 		caller := value(s.Start("caller", append([]string{value(os.Executable())(t), callerCommand}, s.Addrs()...)...))(t)
 		must(t, caller.AwaitLine(t.Context(), callerReady))
 		time.Sleep(rand.N(100 * time.Millisecond))
