@@ -334,7 +334,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code
 	}
-	if !sp.def.routed(o.Key, o.Kind, o.Value) {
+	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, o.Value) {
 		return CodeInvalid
 	}
 	if o.Flags&FlagReturn != 0 && e.exists {
@@ -531,7 +531,7 @@ func (p *Partition) checkChanged(sp *entries, key []byte, kind Kind, value []byt
 	if code == OK {
 		code = p.guarded(sp, kind, value)
 	}
-	if code == OK && !sp.def.routed(key, kind, value) {
+	if code == OK && (!sp.def.routed(key, kind, value) || !p.withinLimits(sp, key, kind, value)) {
 		code = CodeInvalid
 	}
 	return code

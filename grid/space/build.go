@@ -11,6 +11,7 @@ import (
 func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
 	next.def, next.hasDecimals = def, def.HasDecimals()
+	next.limits = def.Source.Limits.List()
 	next.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
 		decimals := def.decimalsIn(x)

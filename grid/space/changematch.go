@@ -24,13 +24,7 @@ func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	for j := range found {
 		e := &found[j]
 		if e.Value, _, code = p.prep.mutate(p.Level(), e.Kind, e.Value, o.Mutations); code == OK {
-			code = checkValue(&sp.def, e.Kind, len(e.Value))
-		}
-		if code == OK {
-			code = p.guarded(sp, e.Kind, e.Value)
-		}
-		if code == OK && !sp.def.routed(e.Key, e.Kind, e.Value) {
-			code = CodeInvalid
+			code = p.checkChanged(sp, e.Key, e.Kind, e.Value)
 		}
 		if code != OK {
 			p.prep.values = p.prep.values[:base]

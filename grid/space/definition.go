@@ -242,6 +242,8 @@ func (d *Definition) Validate() error {
 		return bad("a space of opaque bytes has no fields to declare, index or take keys from")
 	case len(d.Fields) > MaxFields:
 		return bad("at most %d declared fields", MaxFields)
+	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
+		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
 	}

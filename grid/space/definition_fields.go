@@ -28,7 +28,8 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldOrigins, int64(d.Origins))
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
-	return append(d.appendDecimals(d.Source.appendField(b)), d.Extra...)
+	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
+	return append(b, d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -57,6 +58,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source = value.source()
 		case fieldDecimals:
 			readDecimals(d, &value)
+		case fieldLimits:
+			d.Source.Limits = readLimits(&value)
 		default:
 			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
 			continue
@@ -71,6 +74,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.Source.Limits != Limits{}:
+		return LevelOrdered
 	case d.HasDecimals():
 		return LevelDecimal
 	case d.LargeHashes, d.Together:

@@ -20,7 +20,8 @@ type entries struct {
 	structures  *structureTable
 	expired     *expiredEntries // empty unless the space is eventual
 	seed        maphash.Seed
-	hasDecimals bool // def.HasDecimals
+	hasDecimals bool    // def.HasDecimals
+	limits      []Limit // def.Source.Limits
 	// active is nil outside a partition. expiring and used say which of its lists have this space.
 	active         *activeSpaces
 	expiring, used bool
@@ -31,6 +32,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
+		limits: def.Source.Limits.List(),
 	}
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {

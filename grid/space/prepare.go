@@ -350,11 +350,12 @@ func (pr *prepared) discard(n, failed int) { pr.abort(n, failed, pr.results[fail
 
 // abort is discard with the reason.
 func (pr *prepared) abort(n, failed int, code Code) {
+	why := pr.explanation(failed)
 	pr.results = pr.results[:0]
 	for range n {
 		pr.results = append(pr.results, Result{Code: CodeAborted})
 	}
-	pr.results[failed].Code = code
+	pr.results[failed] = Result{Code: code, Entries: why}
 }
 
 // maxScratch, maxScratchEdits and maxScratchOps bound the buffers that are kept from one

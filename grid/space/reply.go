@@ -54,7 +54,7 @@ type Reply struct {
 // error of the operation that failed.
 func (r *Reply) Err() error {
 	if r.Code == CodeAborted && r.Failed >= 0 && r.Failed < len(r.Results) {
-		return r.Results[r.Failed].Code.Err()
+		return r.Results[r.Failed].Err()
 	}
 	return r.Code.Err()
 }

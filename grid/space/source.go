@@ -29,6 +29,8 @@ type Source struct {
 	ReadOnly bool
 	// OnMiss says that rows are loaded when their key is used, so searches see only some of them.
 	OnMiss bool
+	// Limits refuse the writes of clients that the table's columns could not hold.
+	Limits Limits
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails

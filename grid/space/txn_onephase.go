@@ -160,6 +160,7 @@ func ApplyOnePhase(c *Command, to []Participant) (reply []byte, committed bool) 
 type partFailure struct {
 	code Code
 	op   int
+	why  []Entry // of an exceeded limit
 	// missing says that the leader must load entries, and propose the command again.
 	missing bool
 }
@@ -229,7 +230,7 @@ func (x *Participant) validate(part *Command) partFailure {
 	}
 	p.prep.committing = true
 	if _, failed := p.prepare(part); failed >= 0 {
-		return partFailure{code: p.prep.results[failed].Code, op: failed}
+		return partFailure{code: p.prep.results[failed].Code, op: failed, why: p.prep.explanation(failed)}
 	}
 	var ok bool
 	if x.steps, ok = p.stepsOf(part); !ok {
@@ -273,6 +274,7 @@ func (p *Partition) answerParts(c *Command, to []Participant, failure partFailur
 	default:
 		reply.Code, reply.Failed = CodeAborted, failure.op
 		p.prep.abort(len(c.Ops), failure.op, failure.code)
+		p.prep.results[failure.op].Entries = failure.why
 	}
 	reply.Results = p.prep.results
 	p.prep.reply = reply.Append(p.prep.reply[:0])
