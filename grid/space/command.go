@@ -568,6 +568,7 @@ const maxPathSteps = msgp.MaxDepth - 1
 type Trim struct {
 	Floor      Seq // changes at or below it may go
 	Watermarks []Watermark
+	Scopes     []SinkScope // of required sinks that the floor may pass
 }
 
 // Watermark is the highest Seq that a sink has made durable.
@@ -594,7 +595,7 @@ func TrimCommand(t Trim) Command {
 		b = binary.AppendUvarint(b, uint64(w.Sink))
 		b = binary.AppendUvarint(b, uint64(w.Seq))
 	}
-	return system(Op{Code: OpTrim, Value: b})
+	return system(Op{Code: OpTrim, Value: appendScopes(b, t.Scopes)})
 }
 
 // DefineCommand returns the command that brings a definition to a partition.

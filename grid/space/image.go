@@ -32,6 +32,7 @@ const (
 	sectionArchive  = 9
 	sectionElements = 10 // among the entries of their space; from LevelStructures on
 	sectionExpired  = 11 // after the entries of their space; from LevelStrict on
+	sectionBacklogs = 12 // of sinks; from LevelOrdered on
 	sectionEnd      = 15
 )
 
@@ -55,6 +56,8 @@ type Image struct {
 	waiting frozenWaits
 	txns    frozenTxns
 	archive frozenArchive
+
+	backlogs []sinkBacklog
 }
 
 type imageSpace struct {
@@ -73,7 +76,7 @@ func (p *Partition) Image() *Image {
 		seq: p.seq, floor: p.floor, header: p.appendHeader(nil), answers: p.sessions.freeze(),
 		claims: p.claims.freeze(), waiting: p.waits.freeze(), txns: p.txns.freeze(),
 	}
-	img.archive = p.freezeArchive()
+	img.archive, img.backlogs = p.freezeArchive(), p.freezeBacklogs()
 	all := p.spaces.Load().all
 	img.spaces = make([]imageSpace, 0, len(all))
 	for _, sp := range all {
@@ -188,6 +191,10 @@ func (img *Image) Export(w io.Writer) error {
 	for chunk := range slices.Chunk(img.archive.encode(), sectionBytes) {
 		s.write(sectionArchive, chunk)
 	}
+	if err == nil {
+		err = eachBacklogRecord(img.backlogs, func(appendTo func([]byte) []byte) { s.add(sectionBacklogs, appendTo) })
+	}
+	s.flush(sectionBacklogs)
 	s.write(sectionEnd, binary.AppendUvarint(nil, entries))
 	if s.err == nil {
 		s.err = s.w.Flush()
@@ -287,6 +294,9 @@ func (img *Image) DigestInSteps(step func()) Digest {
 		buf = c.Append(buf[:0])
 		state.Write(buf)
 	})
+	if err == nil {
+		err = eachBacklogRecord(img.backlogs, func(appendTo func([]byte) []byte) { state.Write(appendTo(buf[:0])) })
+	}
 	if err != nil {
 		panic("space: an image lacks the changes above its floor: " + err.Error())
 	}

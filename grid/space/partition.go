@@ -46,6 +46,7 @@ type Partition struct {
 	readers  readerState
 	// archivedEntries is the number of archived entries, for other goroutines.
 	archivedEntries atomic.Int64
+	backlogs        atomic.Pointer[[]sinkBacklog] // replaced, never changed
 
 	seed maphash.Seed // of key tables and indexes; never leaves the process
 	// unbuilt names the spaces with an index that is still being built.

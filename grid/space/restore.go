@@ -144,6 +144,8 @@ func (b *restorer) section(kind byte, content []byte) error {
 		b.txns = append(b.txns, content...)
 	case sectionArchive:
 		b.archive = append(b.archive, content...)
+	case sectionBacklogs:
+		return b.readBacklogs(&d)
 	case sectionEnd:
 		return b.end(&d)
 	default:

@@ -70,11 +70,14 @@ func (p *Partition) applyLevel(o *Op) Code {
 	return OK
 }
 
-// applyTrim raises watermarks and the floor. Neither ever goes back, and the
-// floor never passes a required sink, whatever the leader asked for.
+// applyTrim raises watermarks and the floor. Neither ever goes back, and a
+// required sink never loses a change, whatever the leader asked for.
 func (p *Partition) applyTrim(o *Op) Code {
 	d := decoder{b: o.Value}
 	t := d.trim()
+	if p.Level() >= LevelOrdered {
+		t.Scopes = readScopes(&d)
+	}
 	if !d.done() {
 		return CodeInvalid
 	}
@@ -86,13 +89,7 @@ func (p *Partition) applyTrim(o *Op) Code {
 	if i, ok := p.sink(StoreSink); ok {
 		p.absent.trim(p.sinks[i].watermark)
 	}
-	floor := min(t.Floor, p.seq)
-	for i := range p.sinks {
-		if p.sinks[i].Required {
-			floor = min(floor, p.sinks[i].watermark)
-		}
-	}
-	if floor > p.floor {
+	if floor := p.floorForSinks(min(t.Floor, p.seq), t.Scopes); floor > p.floor {
 		p.floor = floor
 		p.log.trim(floor)
 	}
@@ -179,6 +176,7 @@ func (p *Partition) applySink(o *Op) Code {
 		// A new sink has nothing yet: what was trimmed before reaches it by resync.
 		p.sinks = slices.Insert(p.sinks, i, sinkState{Sink: s})
 	}
+	p.floorForSinks(p.floor, nil) // a sink that is no longer required has no backlog
 	return OK
 }
 
