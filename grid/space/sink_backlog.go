@@ -129,7 +129,7 @@ func (p *Partition) floorForSinks(wanted Seq, scopes []SinkScope) Seq {
 		}
 		b := p.neededBacklog(&s)
 		if at := scope(s.ID); at >= 0 && b.through < wanted {
-			p.extendBacklog(&b, min(wanted, b.through+maxBacklogStep), strings.Split(scopes[at].Spaces, ","))
+			p.extendBacklog(&b, min(wanted, b.through+maxBacklogStep), s.Name, strings.Split(scopes[at].Spaces, ","))
 		}
 		if floor = min(floor, b.through); b.log != nil {
 			backlogs = append(backlogs, b)
@@ -157,7 +157,7 @@ func (p *Partition) neededBacklog(s *sinkState) sinkBacklog {
 
 // extendBacklog copies whole commands from the changelog until it has passed a seq. If spilled changes cannot
 // be read, this replica would differ from the others, so it ends: see Unread.
-func (p *Partition) extendBacklog(b *sinkBacklog, to Seq, spaces []string) {
+func (p *Partition) extendBacklog(b *sinkBacklog, to Seq, name string, spaces []string) {
 	if b.log == nil {
 		b.log = newChangelog(b.from)
 	}
@@ -166,14 +166,14 @@ func (p *Partition) extendBacklog(b *sinkBacklog, to Seq, spaces []string) {
 	for b.through < to {
 		var err error
 		if changes, err = p.log.Read(changes[:0], b.through, changelogChunkMax); err != nil {
-			p.unread = fmt.Errorf("space: read the changes that sink %d lacks: %w", b.sink, err)
+			p.unread = fmt.Errorf("space: read the changes that sink %s lacks: %w", name, err)
 			break
 		}
 		for rest := changes; len(rest) > 0 && b.through < to; {
 			command := rest[:1+slices.IndexFunc(rest, func(c Change) bool { return c.More == 0 })]
 			rest = rest[len(command):]
 			b.through, b.clock = command[len(command)-1].Seq, command[len(command)-1].At
-			own := slices.DeleteFunc(command, func(c Change) bool { return !p.inScope(&c, spaces) })
+			own := slices.DeleteFunc(command, func(c Change) bool { return !p.inScope(&c, name, spaces) })
 			for i := range own {
 				own[i].More = len(own) - 1 - i
 				b.log.appendSparse(&own[i])
@@ -184,9 +184,13 @@ func (p *Partition) extendBacklog(b *sinkBacklog, to Seq, spaces []string) {
 }
 
 // inScope reports whether a sink of some spaces needs a change. Of a space that is gone it needs only the end.
-func (p *Partition) inScope(c *Change, spaces []string) bool {
+// A reader's sink has the reader's name, and may have gained a space that the leader has not heard of.
+func (p *Partition) inScope(c *Change, sink string, spaces []string) bool {
 	sp := p.space(c.Space)
-	return c.Op == Dropped || sp != nil && slices.Contains(spaces, sp.def.Name)
+	if sp == nil || c.Op == Dropped {
+		return c.Op == Dropped
+	}
+	return slices.Contains(spaces, sp.def.Name) || sp.def.Source.Reader == sink && !sp.def.Source.ReadOnly
 }
 
 // appendSparse is append for a change whose seq may be above the next one.
