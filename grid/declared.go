@@ -27,12 +27,12 @@ func (g *Grid) validateOp(op *space.Op) error {
 	return declared.Conform(def, op)
 }
 
-// entry encodes a value for writing.
-func (s *Space[T]) entry(v *T) (Entry, error) {
+// entry encodes a value for writing. stored are the fields that it was read from, or nil.
+func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
 	if err := s.checkOpen(); err != nil {
 		return Entry{}, err
 	}
-	return s.codec.Entry(&s.def, s.current(), v)
+	return s.codec.Entry(&s.def, s.current(), v, stored)
 }
 
 // current returns the current definition of the space, or nil if it was dropped or is not open.

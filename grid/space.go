@@ -51,7 +51,7 @@ func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v }
 // Write stores a value under its key and returns the new version. It replaces the whole entry; use
 // [Space.Update] to keep the fields that T does not have.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
-	e, err := s.entry(&v)
+	e, err := s.entry(&v, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -126,7 +126,7 @@ func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
 // Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it
 // back, and retries from the start if the entry was written in between. An error from change aborts
 // it. Stored fields that T does not have are preserved, including those in nested structs, maps and
-// slices.
+// slices. So are the fields that change leaves as they are: one that was null or absent does not become zero.
 //
 // The lease restarts, with the space's default or the value of T's lease field. Use
 // [Space.UpdateWith] to keep it.
@@ -155,11 +155,8 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 	if err := change(&v); err != nil {
 		return err
 	}
-	e, err := s.entry(&v)
+	e, err := s.entry(&v, stored.Value)
 	if err != nil {
-		return err
-	}
-	if e.Value, err = s.codec.Plan.Merge(stored.Value, e.Value); err != nil {
 		return err
 	}
 	if v := s.g.localView(s.def.ID, false); v != nil { // pending writes have no versions

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // TxSpace is a typed view of a space inside a transaction: see [Space.In].
@@ -46,34 +45,39 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 }
 
 // Write writes a value under its key. If the transaction has read that entry, by key or by filter,
-// stored fields that T does not have are preserved; to drop them, delete the entry first. The lease
-// restarts, as with [Space.Write].
-func (v TxSpace[T]) Write(value T) error {
-	e, err := v.s.entry(&value)
-	if err != nil {
-		return err
-	}
-	return v.tx.writeTyped(&v.s.def, v.s.codec.Plan, e, false)
-}
+// stored fields that T does not have are preserved, and so are null or absent fields that are still zero.
+// To drop them, delete the entry first. The lease restarts, as with [Space.Write].
+func (v TxSpace[T]) Write(value T) error { return v.WriteWith(value) }
 
 // WriteWith is Write with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
 // KeepLease reads the entry if the transaction has not done so.
 func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
-	e, err := v.s.entry(&value)
+	if err := v.s.checkOpen(); err != nil {
+		return err
+	}
+	e, err := v.s.codec.Encode(&v.s.def, &value)
 	if err != nil {
 		return err
 	}
-	op, err := typed.LeaseOptions("WriteWith", e.Lease, options)
-	if err != nil {
-		return err
+	keepLease := false
+	if len(options) > 0 {
+		op, err := typed.LeaseOptions("WriteWith", e.Lease, options)
+		if err != nil {
+			return err
+		}
+		e.Lease, keepLease = op.Lease, op.Flags&space.FlagKeepLease != 0
 	}
-	e.Lease = op.Lease
-	return v.tx.writeTyped(&v.s.def, v.s.codec.Plan, e, op.Flags&space.FlagKeepLease != 0)
+	return v.tx.writeTyped(&v.s.def, v.s.current(), &v.s.codec, e, keepLease)
 }
 
-// writeTyped writes the encoding of a Go value, with the fields that its type lacks if the
-// transaction has read the entry.
-func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, keepLease bool) (err error) {
+// entryFinisher is a typed.Codec of any type.
+type entryFinisher interface {
+	Finish(current *space.Definition, e Entry, stored []byte) (Entry, error)
+}
+
+// writeTyped writes the encoding of a Go value, merged with the entry if the transaction has read that. current
+// may be nil.
+func (tx *Tx) writeTyped(def, current *space.Definition, codec entryFinisher, e Entry, keepLease bool) (err error) {
 	if keepLease {
 		if _, err := tx.read(def.Name, e.Key, false); err != nil && !errors.Is(err, ErrNotFound) {
 			return err
@@ -86,15 +90,15 @@ func (tx *Tx) writeTyped(def *space.Definition, plan *gocodec.Plan, e Entry, kee
 			return err
 		}
 	}
-	if x == nil || !x.present {
-		return tx.Write(def.Name, e)
+	present := x != nil && x.present
+	var stored []byte
+	if present && x.looked && x.entry.Kind == Fields {
+		stored = x.entry.Value
 	}
-	if x.looked && x.entry.Kind == Fields {
-		if e.Value, err = plan.Merge(x.entry.Value, e.Value); err != nil {
-			return err
-		}
+	if e, err = codec.Finish(current, e, stored); err != nil {
+		return err
 	}
-	if !keepLease {
+	if !present || !keepLease {
 		return tx.Write(def.Name, e)
 	}
 	lease, keeps := tx.leaseKept(x)

@@ -3,7 +3,6 @@ package grid
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // Txn is the older form of [Tx]; new code takes a Tx, as a processingunit.Method does. Txn is the
@@ -52,17 +51,13 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	value, err := Marshal(&v)
-	if err != nil {
-		return err
-	}
-	lease, err := c.LeaseOf(&v)
-	if err != nil {
-		return err
-	}
 	def, err := tx.definition(spaceName)
 	if err != nil {
 		return err
 	}
-	return tx.writeTyped(def, c.Plan, Entry{Key: declared.Route(def, c.KeyOf(&v), value), Value: value, Kind: Fields, Lease: lease}, false)
+	e, err := c.Encode(def, &v)
+	if err != nil {
+		return err
+	}
+	return tx.writeTyped(def, nil, &c, e, false)
 }

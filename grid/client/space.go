@@ -45,7 +45,7 @@ func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOpti
 // Write stores a value under its key and returns the new version. It replaces the whole entry; use
 // [Space.Update] to keep the fields that T does not have.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
-	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v)
+	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -82,7 +82,8 @@ func (s *Space[T]) read(ctx context.Context, key any) (v T, e space.Entry, err e
 
 // Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it back, and
 // retries from the start if the entry was written in between. An error from change aborts it. Stored
-// fields that T does not have are preserved. The lease restarts; use [Space.UpdateWith] to keep it.
+// fields that T does not have are preserved, and so are null or absent fields that change leaves at zero.
+// The lease restarts; use [Space.UpdateWith] to keep it.
 func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) error {
 	return s.UpdateWith(ctx, key, change)
 }
@@ -107,11 +108,8 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 	if err := change(&v); err != nil {
 		return err
 	}
-	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v)
+	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v, stored.Value)
 	if err != nil {
-		return err
-	}
-	if e.Value, err = s.codec.Plan.Merge(stored.Value, e.Value); err != nil {
 		return err
 	}
 	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))

@@ -56,26 +56,43 @@ func (c *Codec[T]) LeaseOf(v *T) (time.Duration, error) {
 	panic("grid: a lease of another type")
 }
 
-// Entry encodes a value for writing to the space def, whose current definition may be nil. It rejects a
-// value that T could not decode after its conversion to the declared types.
-func (c *Codec[T]) Entry(def, current *space.Definition, v *T) (Entry, error) {
+// Entry encodes a value for writing to the space def, whose current definition may be nil. It is Encode followed
+// by Finish.
+func (c *Codec[T]) Entry(def, current *space.Definition, v *T, stored []byte) (Entry, error) {
+	e, err := c.Encode(def, v)
+	if err != nil {
+		return Entry{}, err
+	}
+	return c.Finish(current, e, stored)
+}
+
+// Encode returns the key, the lease and the fields of a value.
+func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
 	value, err := gocodec.Marshal(v)
 	if err != nil {
 		return Entry{}, err
 	}
-	e := Entry{Key: declared.Route(def, c.KeyOf(v), value), Value: value, Kind: space.KindFields}
-	if e.Lease, err = c.LeaseOf(v); err != nil {
-		return Entry{}, err
+	lease, err := c.LeaseOf(v)
+	return Entry{Key: declared.Route(def, c.KeyOf(v), value), Value: value, Kind: space.KindFields, Lease: lease}, err
+}
+
+// Finish merges an encoded value with the stored fields that it was read from, unless those are nil. It then
+// converts the result to the declared types, and rejects it if T could not decode that. The merge comes first,
+// because the zero that stands for a null may not fit its declared type.
+func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ Entry, err error) {
+	if stored != nil {
+		e.Value, err = c.Plan.Merge(stored, e.Value)
 	}
-	if current == nil || len(current.Fields) == 0 {
-		return e, nil
+	if err != nil || current == nil || len(current.Fields) == 0 {
+		return e, err
 	}
+	value := e.Value
 	if e.Value, err = declared.Value(current, e.Key, e.Kind, value); err != nil || bytes.Equal(e.Value, value) {
 		return e, err
 	}
 	if err := gocodec.Unmarshal(e.Value, new(T)); err != nil {
 		return Entry{}, &space.Error{
-			Code: space.CodeInvalid, Detail: fmt.Sprintf("%T could not read this entry in the types that space %q declares: %v", *v, current.Name, err),
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s could not read this entry in the types that space %q declares: %v", c.GoType, current.Name, err),
 			Hint: "give its fields the declared types",
 		}
 	}

@@ -33,10 +33,22 @@ type constantBinder func(path []string, op string, a gocodec.Argument) ([][]byte
 // ordinaryValue reports whether a value is of a common type that has only one form.
 func ordinaryValue(v any) bool {
 	switch v.(type) {
-	case nil, bool, int, int64, float64, string, []byte, time.Time, []string, []int, msgp.Digits:
+	case nil, bool, int, int64, float64, string, []byte, []string, []int, msgp.Digits:
 		return true
+	case time.Time:
+		return !zonedTime(v)
 	}
 	return false
+}
+
+// zonedTime reports whether a value is a time outside UTC. A constant has no zone, which a date field needs.
+func zonedTime(v any) bool {
+	t, ok := v.(time.Time)
+	if p, pointer := v.(*time.Time); pointer && p != nil {
+		t, ok = *p, true
+	}
+	_, offset := t.Zone()
+	return ok && offset != 0
 }
 
 // splitArguments returns arguments that predicate.Parse takes, and those of them that have several forms.
@@ -71,7 +83,8 @@ func (c *conditionArguments) add(v any) (any, error) {
 		return nil, err
 	}
 	list := reflect.ValueOf(v)
-	if _, mixed := v.([]any); msgp.KindOf(a.Value) != msgp.Array || a.Literal() && !mixed || list.Kind() != reflect.Slice && list.Kind() != reflect.Array {
+	_, mixed := v.([]any)
+	if _, times := v.([]time.Time); msgp.KindOf(a.Value) != msgp.Array || a.Literal() && !mixed && !times || list.Kind() != reflect.Slice && list.Kind() != reflect.Array {
 		if _, has := v.(msgp.Digits); has {
 			return v, nil
 		}
@@ -99,7 +112,7 @@ func (c *conditionArguments) add(v any) (any, error) {
 
 func (c *conditionArguments) keep(v any) (gocodec.Argument, error) {
 	a, err := gocodec.NewArgument(v)
-	if err == nil && !a.Literal() {
+	if err == nil && (!a.Literal() || zonedTime(v)) {
 		c.byConstant[string(a.Value)] = a
 	}
 	return a, err

@@ -229,7 +229,7 @@ func (x *layoutField) option(o string) error {
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, json or nullable", "unknown tag option %q", o)
+		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, date, json or nullable", "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
 	}
@@ -241,6 +241,7 @@ var formNeeds = map[gocodec.Form]string{
 	gocodec.Text:     "a type with MarshalText and UnmarshalText other than time.Time",
 	gocodec.Number:   "a type whose MarshalText and UnmarshalText write and read numbers",
 	gocodec.JSON:     "a struct with MarshalJSON and UnmarshalJSON",
+	gocodec.Date:     "a time.Time",
 	gocodec.Nullable: "a type like sql.NullString",
 }
 

@@ -18,10 +18,11 @@ type Argument struct {
 	// or that of Marshal for a value with a struct in it.
 	Value []byte
 
-	plan      *Plan  // nil if Value is its only form
-	own       []byte // as Marshal returns it
-	text      []byte // a string, if its type has MarshalText
-	digits    string // see Digits
+	plan      *Plan     // nil if Value is its only form
+	own       []byte    // as Marshal returns it
+	text      []byte    // a string, if its type has MarshalText
+	digits    string    // see Digits
+	at        time.Time // with its zone, if the value is a time
 	hasStruct bool
 }
 
@@ -35,7 +36,15 @@ func NewArgument(v any) (Argument, error) {
 		if f := float64(v); !math.IsInf(f, 0) && !math.IsNaN(f) { // as a float64, 0.1 has 17 digits
 			return Argument{Value: plain, digits: strconv.FormatFloat(f, 'f', -1, 32)}, err
 		}
-	case nil, bool, int, int64, float64, string, []byte, time.Time:
+	case time.Time:
+		if err == nil {
+			return Argument{Value: plain, at: v}, nil
+		}
+	case *time.Time:
+		if v != nil {
+			return NewArgument(*v)
+		}
+	case nil, bool, int, int64, float64, string, []byte:
 		if err == nil {
 			return Argument{Value: plain}, nil
 		}
@@ -134,6 +143,8 @@ func (p *Plan) free() bool {
 // formFor returns the form of the argument that a field of the plan's type reads best.
 func (a Argument) formFor(p *Plan) []byte {
 	switch {
+	case p.form == Date && !a.at.IsZero():
+		return appendDate(nil, a.at)
 	case a.plan == nil, p.admits(msgp.KindOf(a.Value)):
 		return a.Value
 	case a.plan.goType == p.goType, a.text == nil && p.Converts():

@@ -58,6 +58,11 @@ func (p *Plan) read(b []byte, v reflect.Value) ([]byte, *fieldFailure) {
 		return p.readMap(b, v)
 	case kindStruct, kindOpaque:
 		return p.readStruct(b, v)
+	case kindTime:
+		if p.readDate(b, v) {
+			_, rest := split(b)
+			return rest, nil
+		}
 	}
 	if rest, ok := p.readScalar(b, stored, v); ok {
 		return rest, nil

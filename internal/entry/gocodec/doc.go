@@ -1,7 +1,7 @@
 // Package gocodec converts between Go values and canonical msgpack.
 //
 // A [Plan] is compiled once for each Go type. It encodes ([Marshal]), decodes ([Unmarshal]),
-// carries over the stored fields that the type lacks ([Plan.Merge]), and converts the argument of a
+// keeps what a program has not changed in a stored value ([Plan.Merge]), and converts the argument of a
 // mutation or a filter to the stored form of its field ([Plan.Check], [Plan.Compared]).
 //
 // # Stored forms
@@ -11,8 +11,8 @@
 // rules for names, embedded structs, omitempty, marshalers and registered types. Where the library
 // would drop data, this package stores it or returns an error that names the field.
 //
-// The tag options text, number, decimal, json and nullable select a [Form] that filters and other languages
-// understand. Decoding accepts the old form too, so a field can get an option while its space has
+// The tag options text, number, decimal, date, json and nullable select a [Form] that filters and other
+// languages understand. Decoding accepts the old form too, so a field can get an option while its space has
 // entries.
 //
 // # Errors

@@ -129,7 +129,7 @@ func formOf(f reflect.StructField) Form {
 	for _, option := range strings.Split(f.Tag.Get(TagName), ",")[1:] {
 		word, _, _ := strings.Cut(option, "=")
 		switch form := Form(word); form {
-		case Text, Number, Decimal, JSON, Nullable:
+		case Text, Number, Decimal, JSON, Nullable, Date:
 			return form
 		case "key", "routing":
 			if TextKey(f.Type) {

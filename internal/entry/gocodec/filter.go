@@ -90,7 +90,7 @@ func (p *Plan) otherForms(op string, value []byte) [][]byte {
 func (p *Plan) prefixes(a Argument) ([][]byte, *fieldFailure) {
 	text, _, _ := readText(a.Value, msgp.KindOf(a.Value))
 	switch {
-	case p.form == Text, p.form == JSON:
+	case p.form == Text, p.form == JSON, p.form == Date:
 		return [][]byte{msgp.AppendString(nil, text)}, nil
 	case p.form == Default && p.writes == byText:
 		return [][]byte{msgp.AppendBytes(nil, text), msgp.AppendString(nil, text)}, nil

@@ -192,6 +192,8 @@ func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
 		return p.marshaledExactly(v)
 	case Decimal:
 		return p.marshaledDecimal(v)
+	case Date:
+		return marshaledDate(timeIn(v))
 	case Text:
 		b, err = TextOf(v)
 		b = msgp.AppendString(nil, b)

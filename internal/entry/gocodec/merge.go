@@ -3,49 +3,24 @@ package gocodec
 import (
 	"bytes"
 	"iter"
-	"reflect"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
-// Merge returns fresh, the encoding of a value of the plan's type, with the fields of stored that the
-// type lacks, at any depth. Both are canonical. It returns fresh itself if there are no such fields.
+// Merge returns stored with the changes that a program has made to it. fresh is the encoding of a value of the
+// plan's type that was read from stored. Both are canonical. At any depth, the fields that the type lacks stay,
+// and so does what the program has not changed: a null or absent field does not become a zero. The result may be
+// fresh itself.
 //
 // Elements of lists have no identity. One that is unchanged keeps its extra fields wherever it has
 // moved; a changed one takes those of the element that was in its position, unless that has moved.
 func (p *Plan) Merge(stored, fresh []byte) ([]byte, error) {
-	if _, extra := p.hasExtra(stored); !extra {
+	if _, lossy := p.loses(stored); !lossy {
 		return fresh, nil
 	}
 	merged, failed := canonical(nil, p.appendMerged(nil, stored, fresh))
 	return merged, failed.err()
-}
-
-// hasExtra reports whether the value at the start of b has a field that the type lacks. If not, it
-// returns what follows the value.
-func (p *Plan) hasExtra(b []byte) (rest []byte, extra bool) {
-	p = p.direct()
-	var n int
-	switch {
-	case p.mergesAs(msgp.Array, b):
-		n, rest, _ = msgp.ReadArrayHeader(b)
-		for ; n > 0 && !extra; n-- {
-			rest, extra = p.elem.hasExtra(rest)
-		}
-	case p.mergesAs(msgp.Map, b):
-		n, rest, _ = msgp.ReadMapHeader(b)
-		for next := p.sorted; n > 0 && !extra; n-- {
-			key, value := split(rest)
-			part := p.partAt(key, &next)
-			if part == nil {
-				return nil, true
-			}
-			rest, extra = part.hasExtra(value)
-		}
-	default:
-		_, rest = split(b)
-	}
-	return rest, extra
 }
 
 // mergesAs reports whether both the type and the value at the start of b are containers of a kind.
@@ -65,22 +40,27 @@ func (p *Plan) partAt(key []byte, next *[]*structField) *Plan {
 	if p.kind == kindMap {
 		return p.elem
 	}
-	name, _, _ := msgp.ReadString(key)
-	if f := p.field(name, next); f != nil {
+	if f := p.fieldAt(key, next); f != nil {
 		return f.plan
 	}
 	return nil
 }
 
+// fieldAt is field for an encoded key.
+func (p *Plan) fieldAt(key []byte, next *[]*structField) *structField {
+	name, _, _ := msgp.ReadString(key)
+	return p.field(name, next)
+}
+
 func (p *Plan) appendMerged(dst, stored, fresh []byte) []byte {
-	p = p.direct()
-	switch {
-	case p.mergesAs(msgp.Map, stored) && p.mergesAs(msgp.Map, fresh):
-		return p.appendMergedMap(dst, stored, fresh)
-	case p.mergesAs(msgp.Array, stored) && p.mergesAs(msgp.Array, fresh):
-		return p.appendMergedList(dst, stored, fresh)
+	switch inner := p.direct(); {
+	case bytes.Equal(stored, fresh):
+	case inner.mergesAs(msgp.Map, stored) && inner.mergesAs(msgp.Map, fresh):
+		return inner.appendMergedMap(dst, stored, fresh)
+	case inner.mergesAs(msgp.Array, stored) && inner.mergesAs(msgp.Array, fresh):
+		return inner.appendMergedList(dst, stored, fresh)
 	}
-	return append(dst, fresh...)
+	return append(dst, p.mergedValue(stored, fresh)...)
 }
 
 func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
@@ -94,30 +74,39 @@ func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
 			before[string(key)] = value
 		}
 	}
+	next = p.sorted
 	for key, value := range pairsOf(fresh) {
-		body, n = p.partAt(key, &next).appendMerged(append(body, key...), before[string(key)], value), n+1
+		part, old := p.partAt(key, &next), before[string(key)]
+		if old == nil && p.record() && part.isZero(value) {
+			continue
+		}
+		body, n = part.appendMerged(append(body, key...), old, value), n+1
 		delete(before, string(key))
 	}
-	// omitempty leaves out a struct whose own fields are empty; its extra fields stay.
 	for key, value := range before {
-		if part := p.partAt([]byte(key), &next); p.record() && part.record() && p.stores([]byte(key)) {
-			if extra := part.appendMerged(nil, value, msgp.AppendMapHeader(nil, 0)); !isEmptyMap(extra) {
-				body, n = append(append(body, key...), extra...), n+1
-			}
+		if kept := p.keptOfOmitted([]byte(key), value); kept != nil {
+			body, n = append(append(body, key...), kept...), n+1
 		}
 	}
 	return append(msgp.AppendMapHeader(dst, n), body...)
 }
 
-// stores reports whether the struct writes a field under an encoded key, rather than only reading it
-// as an alias.
-func (p *Plan) stores(key []byte) bool {
-	for _, f := range p.listed {
-		if bytes.Equal(f.key, key) {
-			return true
+// keptOfOmitted returns what stays of a stored field that omitempty has left out, or nil. That is all of it if
+// it was empty already, and otherwise the extra fields of a struct. An alias is only read, so it never stays.
+func (p *Plan) keptOfOmitted(key, stored []byte) []byte {
+	at := slices.IndexFunc(p.listed, func(f *structField) bool { return bytes.Equal(f.key, key) })
+	if at < 0 {
+		return nil
+	}
+	switch f := p.listed[at]; {
+	case f.omitEmpty && f.plan.readsAsEmpty(stored) && !f.plan.direct().predatesForm(stored):
+		return stored
+	case f.plan.record() && msgp.KindOf(stored) == msgp.Map:
+		if extra := f.plan.appendMerged(nil, stored, msgp.AppendMapHeader(nil, 0)); !isEmptyMap(extra) {
+			return extra
 		}
 	}
-	return false
+	return nil
 }
 
 func (p *Plan) appendMergedList(dst, stored, fresh []byte) []byte {
@@ -125,11 +114,7 @@ func (p *Plan) appendMergedList(dst, stored, fresh []byte) []byte {
 	// Stored elements are identified by what the type sees of them.
 	seen := make([]string, len(before))
 	for i, element := range before {
-		v := reflect.New(p.elem.goType).Elem()
-		if _, failed := p.elem.read(element, v); failed == nil {
-			known, _ := p.elem.marshal(v) // nil matches nothing
-			seen[i] = string(known)
-		}
+		seen[i] = string(p.elem.recoded(element, p.elem)) // nil matches nothing
 	}
 	origins := make([][]byte, len(after))
 	moved := map[string][]int{}

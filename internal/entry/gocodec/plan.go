@@ -57,6 +57,7 @@ const (
 	Decimal  Form = "decimal"  // a string in plain notation, from MarshalText, for a field that is declared as a decimal
 	JSON     Form = "json"     // the value that MarshalJSON describes
 	Nullable Form = "nullable" // the value of a type like sql.NullString, or nil
+	Date     Form = "date"     // a string such as "2024-02-29", from a time; nil for the zero time
 )
 
 var (
@@ -64,7 +65,7 @@ var (
 	errorType = reflect.TypeFor[error]()
 )
 
-// plans caches the results of For, by reflect.Type, and those of ForField, by planKey.
+// plans caches the results of For, by reflect.Type, and those of forForm, by planKey.
 var plans sync.Map
 
 // For returns the plan of a type.
@@ -78,8 +79,10 @@ func For(t reflect.Type) *Plan {
 }
 
 // ForField returns the plan of a struct field, in the form that its tag selects.
-func ForField(f reflect.StructField) *Plan {
-	key := planKey{f.Type, formOf(f)}
+func ForField(f reflect.StructField) *Plan { return forForm(f.Type, formOf(f)) }
+
+func forForm(t reflect.Type, form Form) *Plan {
+	key := planKey{t, form}
 	if p, ok := plans.Load(key); ok {
 		return p.(*Plan)
 	}
@@ -208,6 +211,8 @@ func (p *Plan) supports(form Form) bool {
 		return p.hasJSON && (p.kind == kindStruct || p.kind == kindOpaque || p.kind == kindTime)
 	case Nullable:
 		return p.sqlNull()
+	case Date:
+		return p.kind == kindTime && p.structural() && p.reads == byKind
 	}
 	return false
 }
@@ -238,7 +243,7 @@ func (p *Plan) direct() *Plan {
 func (p *Plan) Stored() (predicate.Type, Form) {
 	p = p.direct()
 	switch {
-	case p.form == Text, p.form == Decimal:
+	case p.form == Text, p.form == Decimal, p.form == Date:
 		return predicate.String, p.form
 	case p.form == Number:
 		return predicate.Number, Number
