@@ -51,6 +51,8 @@ type feed struct {
 	awaiting awaiting
 	lag      lag
 	rate     rate    // of changes that became durable
+	tally    tally   // unlike the rest, Status changes it
+	owned    uint64  // how many changes of the last section count for the rate
 	resync   *resync // nil if none is under way
 	owed     owed
 }

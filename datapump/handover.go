@@ -106,8 +106,8 @@ func (p *Pump) land() {
 func (p *Pump) wroteLocked(f *feed, s *Section) {
 	p.mu.stats.Written += uint64(len(s.Changes))
 	f.wrote(s)
-	f.rate.add(p.cfg.Now(), int(s.Through-s.After))
-	p.mu.stats.Durable += uint64(s.Through - s.After)
+	f.rate.add(p.cfg.Now(), int(f.owned))
+	p.mu.stats.Durable += f.owned
 	for i := range s.Dead {
 		p.deadLocked(f, &s.Dead[i])
 	}

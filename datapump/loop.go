@@ -408,6 +408,7 @@ func (p *Pump) gather(f *feed, room *limit) gathering {
 		Partition: f.id, History: f.history, Epoch: f.epoch,
 		After: f.watermark, Through: end.Seq, Clock: end.At, Settled: f.settled,
 	}
+	f.owned = p.owned(changes, s.Through-s.After)
 	changes, err = p.wanted(changes)
 	if err != nil {
 		p.mu.Lock()

@@ -41,6 +41,9 @@ type Config struct {
 	// Keeps reports whether the sink gets a change of a space that Wants has accepted; nil keeps all.
 	// It needs Wants. The pump calls it from its own goroutine, after the sink's first Fence.
 	Keeps func(*space.Change) bool
+	// Owns reports whether a change counts for the sink's backlog, lag, rate and alarms; nil counts all. It may be
+	// called from any goroutine, and must not block.
+	Owns func(*space.Change) bool
 	// EveryChange hands every single change to the sink, instead of folding those
 	// of one key within a batch.
 	EveryChange bool
@@ -116,6 +119,8 @@ type Pump struct {
 	watches sync.WaitGroup // for alarms
 	wake    chan struct{}  // one slot: there is something to look at
 	index   sync.Map       // space.PartitionID → *feed, for Notify
+
+	tallying sync.Mutex // held while the tallies of the feeds are updated
 
 	// mu is never held during a call of a source or a sink, Describe aside.
 	mu struct {

@@ -69,7 +69,7 @@ type PartitionStatus struct {
 	Epoch          space.Epoch // of the last fence
 	Watermark      space.Seq
 	Last           space.Seq     // the partition's last change
-	BacklogChanges uint64        // changes above the watermark
+	BacklogChanges uint64        // changes above the watermark; with Config.Owns, only those count here and below
 	BacklogBytes   uint64        // about: their number times the mean size
 	Lag            time.Duration // age of the oldest change above the watermark
 	Rate           float64       // changes that became durable, per second of late
@@ -93,6 +93,7 @@ func (p *Pump) backlogLocked(c *cursor, is *Description) uint64 {
 
 // Status returns a summary of the pump. It does not wait for the sink.
 func (p *Pump) Status() Status {
+	p.updateTallies()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.cfg.Now()
@@ -122,6 +123,9 @@ func (p *Pump) Status() Status {
 			Rate: f.rate.read(now), Retries: c.retry.failures,
 			Err: trouble, DeadLetters: f.letters, Parked: f.parked,
 		})
+		if p.cfg.Owns != nil {
+			f.tally.narrow(&s.Partitions[len(s.Partitions)-1], now)
+		}
 	}
 	slices.SortFunc(s.Partitions, func(a, b PartitionStatus) int { return cmp.Compare(a.Partition, b.Partition) })
 	// A copy is judged: what has begun or ended since the last look is told by the next.

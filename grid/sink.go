@@ -144,8 +144,8 @@ func (g *Grid) DropDeadLetter(ctx context.Context, sink string, id DeadLetterID)
 	return err
 }
 
-// WaitDurable blocks until a change is durable in every required sink. The change is identified by
-// its key's partition and its version. WaitDurable returns ErrDeadLettered if one of the sinks has
+// WaitDurable blocks until a change is durable in every required sink that gets its space. The change is
+// identified by its key's partition and its version. WaitDurable returns ErrDeadLettered if one of the sinks has
 // rejected the change. Without required sinks, it returns as soon as the change exists.
 func (g *Grid) WaitDurable(ctx context.Context, p space.PartitionID, version space.Seq) error {
 	for {

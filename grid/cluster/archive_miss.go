@@ -299,28 +299,32 @@ func (m *missLoader) backlogs(ctx context.Context, gets []Get) (map[space.Partit
 }
 
 // sinkWatermark returns the last change of a partition that a reader's sink is known to have.
-func (m *missLoader) sinkWatermark(status *space.Status, reader uint64) (space.Seq, bool) {
+func (m *missLoader) sinkWatermark(status *space.Status, reader uint64) (space.Watermark, bool) {
 	for _, r := range m.control.State().Readers {
 		for _, w := range status.Watermarks {
 			if r.Number == reader && w.Sink == r.Sink {
-				return w.Seq, true
+				return w, true
 			}
 		}
 	}
-	return 0, false
+	return space.Watermark{}, false
 }
 
-// unwrittenKeys returns sinkBacklog.keys for the changes after from, through to. The changelog has
-// them, because the sink is required.
-func unwrittenKeys(p *space.Partition, id space.ID, from, to space.Seq) map[string]bool {
-	if to-from > maxBacklogScan {
+// unwrittenKeys returns sinkBacklog.keys for the changes after a sink's watermark, through to. The changelog
+// or the sink's backlog has them, because the sink is required.
+func unwrittenKeys(p *space.Partition, id space.ID, written space.Watermark, to space.Seq) map[string]bool {
+	from, scanned := written.Seq, 0
+	if _, apart := p.BacklogStart(written.Sink); !apart && to-from > maxBacklogScan {
 		return nil
 	}
 	keys, src := map[string]bool{}, p.Source(id)
 	var changes []space.Change
 	for from < to {
 		var err error
-		if changes, err = p.Changelog().Read(changes[:0], from, maxLookupBytes); err != nil || len(changes) == 0 {
+		if changes, err = p.Changelog().Read(changes[:0], from, maxLookupBytes); errors.Is(err, space.ErrTrimmed) {
+			changes, err = p.ReadBacklog(written.Sink, changes[:0], from, maxLookupBytes)
+		}
+		if scanned += len(changes); err != nil || len(changes) == 0 || scanned > maxBacklogScan {
 			return nil
 		}
 		for i := range changes {

@@ -72,6 +72,7 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 		if trim.Floor <= old.Floor && slices.Equal(trim.Watermarks, old.Watermarks) {
 			continue
 		}
+		trim.Scopes = scopesOf(lp.control.State(), p, &trim)
 		t.told[p.ID()] = trim
 		commands = append(commands, systemCommand{p.ID(), space.TrimCommand(trim)})
 	}

@@ -257,7 +257,7 @@ func newNode(cfg NodeConfig) *localNode {
 		nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, network: &n.peerServer, roleChanged: &n.roles, control: NewControl(),
 	}
 	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
-	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs}
+	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs}
 	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
 		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
 		replicaOf: n.replicaOf, syncGate: func() { n.security.gate.Sync() },

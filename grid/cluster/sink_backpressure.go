@@ -37,6 +37,8 @@ type backpressureState struct {
 	// behind maps each partition that has more than its share of the backlog to the names of its
 	// lagging sinks.
 	behind map[space.PartitionID]string
+	// scopes has the spaces of those sinks that hold back only the writes to their own, by the sink's name.
+	scopes map[string]map[space.ID]bool
 	limit  int64
 	near   bool // the backlog is close to the limit
 }
@@ -51,10 +53,14 @@ func (b *backpressureState) refuses(p space.PartitionID, c *space.Command, backl
 	if !full {
 		return nil
 	}
-	if class := growth.Of(c.Ops); class == growth.Adds || class == growth.Removes && backlog >= b.limit+b.limit/backpressureReserve {
-		return &HeldBackError{Partition: p, Sinks: sinks}
+	holding := slices.DeleteFunc(strings.Split(sinks, sinkSeparator), func(sink string) bool {
+		class := growth.Of(b.opsFor(sink, c.Ops))
+		return class == growth.None || class == growth.Removes && backlog < b.limit+b.limit/backpressureReserve
+	})
+	if len(holding) == 0 {
+		return nil
 	}
-	return nil
+	return &HeldBackError{Partition: p, Sinks: strings.Join(holding, sinkSeparator)}
 }
 
 func (n *localNode) HoldsBack(sink string) bool {
@@ -114,15 +120,12 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 		h.backpressure.Store(nil)
 		return
 	}
-	b := &backpressureState{behind: map[space.PartitionID]string{}, limit: limit, near: total >= limit/8*nearlyHeld}
+	b := &backpressureState{behind: map[space.PartitionID]string{}, scopes: map[string]map[space.ID]bool{}, limit: limit, near: total >= limit/8*nearlyHeld}
 	share := limit / 2 / int64(max(len(logs), 1))
 	for id, p := range h.fsm.all() {
-		if p.Changelog().Bytes() < share {
-			continue
-		}
 		var names []string
 		for _, s := range sinks[id] {
-			if s.watermark < t.told[id].Floor {
+			if s.watermark < t.told[id].Floor && b.holdsBack(h.n.control.State(), p, s.name, share) {
 				names = append(names, s.name)
 			}
 		}

@@ -110,7 +110,8 @@ func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq s
 			has := func(k Sink) bool {
 				return slices.ContainsFunc(st.Watermarks, func(w space.Watermark) bool { return w.Sink == k.ID && w.Seq >= seq })
 			}
-			durable = st.Seq >= seq && !slices.ContainsFunc(n.control.State().Sinks, func(k Sink) bool { return k.Required && !has(k) })
+			now := n.control.State()
+			durable = st.Seq >= seq && !slices.ContainsFunc(now.Sinks, func(k Sink) bool { return k.Required && !has(k) && concerns(now, &k, c, seq) })
 		})
 		if err != nil {
 			return h.translate(err)

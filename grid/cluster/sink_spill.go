@@ -31,6 +31,8 @@ type changeBacklog struct {
 
 	state    func() *State
 	listLogs func() (logs []*space.Changelog, memory int64) // of all partitions on this member
+	// listBacklogs lists those among them that are the backlogs of single sinks.
+	listBacklogs func() (logs []*space.Changelog, memory int64)
 
 	backlog atomic.Int64  // estimated bytes of memory used by all changelogs
 	spill   *spill.Folder // nil if changes stay in memory
@@ -50,9 +52,10 @@ func (b *changeBacklog) openSpill() (err error) {
 	return nil
 }
 
-// changelogs returns the changelogs of all partitions on this member, and their memory use in
-// bytes.
+// changelogs returns the changelogs of all partitions on this member and the backlogs of their sinks, and
+// their memory use in bytes.
 func (n *localNode) changelogs() (logs []*space.Changelog, memory int64) {
+	logs, memory = n.sinkBacklogs()
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
 			for _, p := range h.fsm.all() {
@@ -75,7 +78,12 @@ func (b *changeBacklog) spillLogs() {
 		if memory < b.backlogLimit()/8*spillFrom {
 			continue
 		}
-		excess := float64(memory-b.backlogLimit()/8*spillTo) / float64(memory)
+		over := memory - b.backlogLimit()/8*spillTo
+		excess := float64(over) / float64(memory)
+		// Changes that are about to be trimmed would take disk space for as long as the rest of their file.
+		if backlogs, held := b.listBacklogs(); held >= over {
+			logs, excess = backlogs, float64(over)/float64(held)
+		}
 		err := b.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
 		if err != nil && !full {
 			b.log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", b.spill.Bytes(), "err", err)

@@ -210,7 +210,7 @@ func (s *sinks) durable(ctx context.Context, id DeadLetterID, version uint64) ([
 		return nil, err
 	}
 	for _, def := range node.Router().State().Sinks {
-		if !def.Required || def.Kind == "" {
+		if !def.Required || def.Kind == "" || s.ignores(&def, id) {
 			continue
 		}
 		fed := *s.fed.Load()

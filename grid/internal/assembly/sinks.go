@@ -168,7 +168,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	}
 	cfg := datapump.Config{
 		Name: def.Name, Sink: sink, EveryChange: kind.EveryChange || kind.Hosted, Logger: s.log, Alarms: s.alarms,
-		Wants: s.notReaderState, Keeps: sink.keeps,
+		Wants: s.notReaderState, Keeps: sink.keeps, Owns: s.owns(&def),
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
 	if kind.Hosted {
@@ -191,7 +191,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		pauseSoon(pump)
 	}
 	for p, src := range s.mu.led {
-		if err := pump.Add(p, pumpSource{src}); err != nil {
+		if err := pump.Add(p, sourceFor(src, def.ID)); err != nil {
 			return nil, errors.Join(err, pump.Close())
 		}
 	}
@@ -257,7 +257,7 @@ func (s *sinks) Lead(p space.PartitionID, src cluster.StoreSource) {
 	defer s.mu.Unlock()
 	s.mu.led[p] = src
 	for _, x := range *s.fed.Load() {
-		if err := x.pump.Add(p, pumpSource{src}); err != nil {
+		if err := x.pump.Add(p, sourceFor(src, x.def.ID)); err != nil {
 			s.log.Error("grid: a sink does not take a partition", "sink", x.def.Name, "partition", p, "err", err)
 		}
 	}
