@@ -127,7 +127,11 @@ func (b *Batch) stepResult(s *batchStep) (space.Result, error) {
 		return r, b.g.handle.ReadOnlyError(&b.ops[s.op-1])
 	}
 	if r.Code != space.OK {
-		return r, declared.Explain(&b.ops[s.op-1], r.Code.Err())
+		err := r.Err()
+		if r.Code == space.CodeInvalid {
+			r.Entries = nil // they are only the explanation
+		}
+		return r, declared.Explain(&b.ops[s.op-1], err)
 	}
 	return r, nil
 }

@@ -325,6 +325,9 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 		if err == nil {
 			e.Value, err = declared.Value(def, e.Key, e.Kind, e.Value)
 		}
+		if err == nil {
+			err = def.CheckLimits(e.Key, e.Kind, e.Value)
+		}
 		if err != nil {
 			return err
 		}

@@ -48,6 +48,9 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if e.Value, err = space.Mutate(e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(&op, err)
 	}
+	if err := def.CheckLimits(op.Key, e.Kind, e.Value); err != nil {
+		return Entry{}, err
+	}
 	x := tx.lookup(txnKey{def.ID, string(op.Key)})
 	switch {
 	case renews:

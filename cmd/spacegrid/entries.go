@@ -113,8 +113,10 @@ func (a *app) writeCommand() *cobra.Command {
 		Short: "Write an entry",
 		Long: `Write an entry. VALUE is a JSON object for a space of fields, or text for a space of
 bytes; - reads it from standard input. Without KEY, the key is taken from the space's
-key field, prefixed with the routing field as a {tag} if the space has one. Declared
-fields are converted to their types if that is lossless, and rejected otherwise.`,
+key field, prefixed with the routing field as a {tag} if the space has one. If the
+value lacks it and the grid owns the space's table, the key is the next id of the table's
+sequence. Declared fields are converted to their types if that is lossless, and rejected
+otherwise.`,
 		Example: `  spacegrid write seats '{"id":"A1","row":1}'
   spacegrid write default greeting hello`,
 		Args: cobra.RangeArgs(2, 3),
@@ -133,7 +135,7 @@ fields are converted to their types if that is lossless, and rejected otherwise.
 				}
 				if len(args) == 3 {
 					op.Key = []byte(args[1])
-				} else if op.Key, err = keyFrom(&def, op.Value, op.Kind); err != nil {
+				} else if err := findKey(ctx, g, &def, &op); err != nil {
 					return err
 				}
 				if err := condition.require(&op, &def); err != nil {
@@ -159,6 +161,19 @@ fields are converted to their types if that is lossless, and rejected otherwise.
 	c.Flags().Uint64Var(&ifVersion, "if-version", 0, "fail unless the entry has this version")
 	condition.register(c, "if", "fail unless the entry meets this condition")
 	return c
+}
+
+// findKey gives a write the key in its key field, or else the next id of the table's sequence.
+func findKey(ctx context.Context, g *grid.Grid, def *space.Definition, op *space.Op) (err error) {
+	if !declared.NeedsID(def, op) {
+		op.Key, err = keyFrom(def, op.Value, op.Kind)
+		return err
+	}
+	ids, err := g.NextIDs(ctx, def.Name, 1)
+	if err == nil {
+		declared.SetID(op, ids[0])
+	}
+	return err
 }
 
 // keyFrom takes an entry's key from the key field of its space.

@@ -311,6 +311,11 @@ func spaceWrite(cs *connState, c Command) {
 		cs.error(textSyntax)
 		return
 	}
+	op := space.Op{Code: space.OpWrite, Space: def.ID, Value: a.value, Kind: a.kind, Mode: a.mode, Match: a.version, Lease: a.lease}
+	if a.key == nil && len(a.condition) == 0 && declared.NeedsID(&def, &op) {
+		spaceWriteWithID(cs, &def, op)
+		return
+	}
 	if a.key == nil && def.Key != "" && a.kind == space.KindFields {
 		if field, ok := msgp.Field(a.value, def.Key); ok {
 			key, err := grid.KeyOf(field)
@@ -329,10 +334,7 @@ func spaceWrite(cs *connState, c Command) {
 		cs.error("ERR no KEY is given, and the value has no key field")
 		return
 	}
-	op := space.Op{
-		Code: space.OpWrite, Space: def.ID, Key: a.key, Value: a.value, Kind: a.kind,
-		Mode: a.mode, Match: a.version, Lease: a.lease,
-	}
+	op.Key = a.key
 	if err := form.Require(&op, &def, a.condition, a.args); err != nil {
 		cs.fail(err)
 		return

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
 	"github.com/spacegrid/spacegrid/grid"
@@ -21,7 +22,7 @@ var writeModes = map[string]space.Mode{
 }
 
 // writeEntries writes one entry or many, whose keys come from the field that the
-// space's definition names, or are generated. Each succeeds or fails by itself.
+// space's definition names, from a sequence, or are generated. Each succeeds or fails by itself.
 func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 	def, err := s.space(r)
 	if err != nil {
@@ -54,8 +55,11 @@ func (s *Server) writeEntries(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	case single:
-		if op.Key, op.Value, err = keyedFields(&def, texts[0]); err != nil {
+		if op.Key, op.Value, err = keyedFields(&def, op, texts[0]); err != nil {
 			return err
+		}
+		if op.Key == nil {
+			return s.writeWithID(w, r, &def, op)
 		}
 		return s.writeOne(w, r, &def, op)
 	}
@@ -93,10 +97,13 @@ func splitEntries(contentType string, body []byte, limit int) (texts []json.RawM
 	return texts, false, err
 }
 
-// keyedFields reads an entry and finds its key.
-func keyedFields(def *space.Definition, text []byte) (key, value []byte, err error) {
+// keyedFields reads an entry and finds its key, which is nil if the write needs an id.
+func keyedFields(def *space.Definition, write space.Op, text []byte) (key, value []byte, err error) {
 	if value, err = parseFields(def, text); err != nil {
 		return nil, nil, err
+	}
+	if write.Value = value; declared.NeedsID(def, &write) {
+		return nil, value, nil
 	}
 	if def.Key == "" {
 		return declared.Route(def, []byte(rand.Text()), value), value, nil
@@ -110,6 +117,9 @@ func keyedFields(def *space.Definition, text []byte) (key, value []byte, err err
 	}
 	if key, err = grid.KeyOf(field); err != nil {
 		return nil, nil, err
+	}
+	if key == nil {
+		key = []byte{} // the grid refuses it
 	}
 	return declared.Route(def, key, value), value, nil
 }
@@ -140,14 +150,18 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Def
 func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op, texts []json.RawMessage) error {
 	b := s.grid.NewBatch()
 	keys := make([]json.RawMessage, len(texts))
+	ops, errs := slices.Repeat([]space.Op{op}, len(texts)), make([]error, len(texts))
 	for i, text := range texts {
-		var err error
-		if op.Key, op.Value, err = keyedFields(def, text); err != nil {
-			b.Refuse(err)
+		ops[i].Key, ops[i].Value, errs[i] = keyedFields(def, op, text)
+	}
+	s.drawIDs(r.Context(), def, ops, errs)
+	for i := range ops {
+		if errs[i] != nil {
+			b.Refuse(errs[i])
 			continue
 		}
-		keys[i] = appendKey(nil, op.Key)
-		b.Do(op)
+		keys[i] = appendKey(nil, ops[i].Key)
+		b.Do(ops[i])
 	}
 	if err := s.grid.Run(r.Context(), b); err != nil {
 		return err

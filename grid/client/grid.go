@@ -117,7 +117,7 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 		case space.CodeReadOnly:
 			return nil, g.handle.ReadOnlyError(&c.Ops[i])
 		default:
-			return nil, declared.Explain(&c.Ops[i], r.Code.Err())
+			return nil, declared.Explain(&c.Ops[i], r.Err())
 		}
 	}
 	return c.Reply.Results, c.Reply.Code.Err()

@@ -16,7 +16,7 @@ import (
 // A code cannot name the key and the field. So the result of a refused operation has CodeInvalid and one entry,
 // whose value is the explanation. Earlier releases ignore the entries of a failed operation.
 
-const limitHint = "nothing was written; correct the value, or change the column and then alter the reader"
+const limitHint = "nothing was written; correct the value, or alter the column"
 
 // CheckLimits returns the error with which a partition would refuse to store a value under a key because of
 // Source.Limits, or nil. The error is an *Error of CodeInvalid.

@@ -70,6 +70,8 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		c := t.resolved()
 		def := t.codec.Definition(c.Space)
 		d := source.Description{Key: def.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
+		d.Limits, err = c.limitsOf(t.codec.Table)
+		p.add(err)
 		p.add(t.checkIndexes())
 		// checkPrerequisites has reported a missing right, with its GRANT.
 		if d.Rows, d.Bytes, err = db.estimate(ctx, t); sqlState(err) != insufficientPrivilege || len(p) == 0 {

@@ -39,6 +39,7 @@ type tableConfig struct {
 	Table   string         `yaml:"table"`
 	Space   string         `yaml:"space"`
 	Owner   source.Owner   `yaml:"owner"`
+	Enforce bool           `yaml:"enforce,omitempty"`
 	Load    string         `yaml:"load,omitempty"`
 	Lease   time.Duration  `yaml:"lease,omitempty"`
 	Where   string         `yaml:"where,omitempty"`
@@ -113,6 +114,9 @@ func identifier(name string) string {
 func (t *tableConfig) validate(p *problems) {
 	if t.Owner != source.OwnerDatabase && t.Owner != source.OwnerGrid {
 		p.addf("table %s: owner is database or grid, not %q", t.Table, t.Owner)
+	}
+	if t.Enforce && t.followed() {
+		p.addf("table %s: enforce needs owner: grid, because other spaces take no writes", t.Table)
 	}
 	if t.Load != "" && t.Load != loadAll && t.Load != loadOnMiss {
 		p.addf("table %s: load is all or on-miss, not %q", t.Table, t.Load)

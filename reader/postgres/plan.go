@@ -20,7 +20,7 @@ const plannedPublication = "spacegrid"
 func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
 	draft := config{DSN: from}
 	for _, name := range names {
-		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner})
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: owner == source.OwnerGrid})
 	}
 	text, err := draft.format()
 	if err != nil {
@@ -80,6 +80,7 @@ func (db *database) plan(ctx context.Context) (string, error) {
 		db.config.Publication = plannedPublication
 	}
 	notes = append(append(notes, "The reader needs:"), db.grants(s, tables)...)
+	notes = append(notes, db.ownedNotes(ctx, tables)...)
 	if missing.add(db.checkPrerequisites(ctx, s, tables)); len(missing) > 0 {
 		notes = append(notes, "Still missing:")
 		for line := range strings.Lines(missing.err().Error()) {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,6 +78,8 @@ type database struct {
 	interval time.Duration
 	// described caches each table's description for Lookup.
 	described []atomic.Pointer[table]
+	// limits has a knownLimits for the index of each table that Limits has read.
+	limits sync.Map
 }
 
 // open does not connect. Its errors do not repeat the connection string.

@@ -67,7 +67,7 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
-	case readers.DoCheck, readers.DoStatus, readers.DoVerify:
+	case readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs:
 		return s.operateReaders(ctx, request)
 	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck:
 		return s.operateBackups(ctx, request)

@@ -325,6 +325,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &RemoveReader{Number: d.Uint(codec.NoLimit), Finish: d.Bool()}
 	case kindAddSink:
 		return decodeAddSink(d)
+	case kindSetLimits:
+		return decodeSetLimits(d)
 	case kindAlterSink:
 		return decodeAlterSink(d)
 	case kindRemoveSink:

@@ -119,7 +119,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command), s.allowsExclusion(command))
+	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

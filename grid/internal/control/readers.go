@@ -165,8 +165,7 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 	if problem != "" {
 		return refuse(CodeInvalid, "space %q %s", def.Name, problem)
 	}
-	d.setSource(old.ID, def.Source)
-	return Reply{}
+	return d.setCheckedSource(old, def.Source)
 }
 
 func (d *draft) setSource(id space.ID, source space.Source) {

@@ -52,6 +52,17 @@ func TestReaders(t *testing.T) {
 	apply(&AlterSpace{Space: a.ID, MemoryLimit: new(int64(1 << 30))}, CodeInvalid)
 	apply(&AlterSink{Name: "shop", Required: new(false)}, CodeInvalid)
 	apply(&RemoveSink{Name: "shop"}, CodeInvalid)
+	limits, _ := space.NewLimits([]space.Limit{{Field: "n", Rules: space.LimitNotNull}})
+	limited := add("limited", "c")
+	limited.Spaces[0].Source.Limits = limits
+	apply(limited, CodeLevel)
+	apply(&SetLimits{Space: a.ID, Reader: a.Source.Number, Limits: limits}, CodeLevel)
+	apply(&RaiseLevel{Level: space.LevelOrdered, Version: c.State().Version}, OK)
+	apply(&SetLimits{Space: a.ID, Reader: a.Source.Number + 1, Limits: limits}, CodeInvalid)
+	apply(&SetLimits{Space: a.ID, Reader: a.Source.Number, Limits: limits}, OK)
+	if a, _ := c.State().Space("a"); a.Source.Limits != limits {
+		t.Errorf("the limits are %v", a.Source.Limits.List())
+	}
 	apply(&RemoveReader{Number: a.Source.Number}, OK)
 	apply(&RemoveReader{Number: a.Source.Number, Finish: true}, OK)
 	if a, _ := c.State().Space("a"); a.Source != (space.Source{}) || len(c.State().Sinks) != 1 || c.State().Readers != nil {

@@ -50,6 +50,7 @@ type Router interface {
 	Follow(context.Context, rpc.FollowRequest, func(rpc.FollowItem) error) error
 
 	Control(context.Context, control.Command) (control.Reply, error)
+	Member(context.Context, control.MemberID) (rpc.Service, error)
 }
 
 // Handle runs operations through a router. Its owner sets the exported fields before the first use, and

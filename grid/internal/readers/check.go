@@ -58,7 +58,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		def := space.Definition{
 			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Indexes: d.Indexes, Lease: t.Lease,
 			Fields: declared.AtLevel(d.Fields, m.router.State().Level),
-			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss},
+			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
 		if err := def.Validate(); err != nil {
 			return nil, err

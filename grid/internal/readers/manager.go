@@ -61,6 +61,7 @@ type Manager struct {
 	Config
 	router  *cluster.Router
 	closing sync.WaitGroup // sources of removed readers
+	ids     idBlocks
 
 	mu      sync.Mutex
 	runs    map[uint64]*run       // by the reader's number
@@ -92,6 +93,7 @@ func Start(c Config) *Manager {
 
 // Close releases the connections. The node must have been closed.
 func (m *Manager) Close() {
+	m.ids.close()
 	m.closeFinders(nil)
 	m.closing.Wait()
 }
@@ -215,6 +217,8 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, invalid(err)
 	}
 	switch q.Do {
+	case DoIDs:
+		return marshal(m.nextIDs(ctx, request))
 	case DoStatus:
 		if r := m.runOf(q.Reader); r != nil {
 			r.probe(ctx)

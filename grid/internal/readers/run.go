@@ -68,6 +68,7 @@ func (r *run) loop(ctx context.Context) error {
 			r.probe(ctx)
 		}
 	})
+	probing.Go(func() { r.followLimits(ctx) })
 	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()
 		err := r.attempt(ctx)

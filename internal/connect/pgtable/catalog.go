@@ -213,6 +213,7 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 			return nil, err
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
+		t.limit = b.limit
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, element, modifier); err != nil {
 			return nil, err
@@ -223,6 +224,7 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
 	case builtin && class == 'b':
+		t.limit = builtinLimit(name, modifier)
 		switch t.kind = builtinKind(name, modifier); t.kind {
 		case kindText:
 			t.length = max(0, int(modifier)-4) // the modifier counts a header of four bytes

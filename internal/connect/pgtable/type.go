@@ -80,6 +80,7 @@ type Type struct {
 	decimal   decimal.Type // of a numeric
 	length    int          // of varchar(n), or 0
 	element   *Type        // of an array
+	limit     space.Limit  // without a field
 	delimiter byte         // between values of this type in an array
 }
 

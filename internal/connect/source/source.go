@@ -74,6 +74,8 @@ type Description struct {
 	Indexes []space.Index
 	// Rows and Bytes estimate what a scan returns: the rows, and the sum of their keys and values.
 	Rows, Bytes int64
+	// Limits are what the space enforces. See Limiter.
+	Limits space.Limits
 }
 
 // Position is a place in the database's log, in bytes. Later places are greater. 0 is none.

@@ -197,13 +197,18 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	// It is read by the same decoder as where it is carried out, so both see the same verb.
 	var q struct {
 		access.Envelope
-		Sink string `json:"sink"`
-		Dir  string `json:"dir"`
+		Sink  string `json:"sink"`
+		Dir   string `json:"dir"`
+		Space string `json:"space"`
 	}
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, cmp.Or(s.Ended(), rpc.Malformed(err))
 	}
-	if err := s.has(operateRights[q.Do], q.Do); err != nil {
+	need := access.Need{Right: operateRights[q.Do], For: q.Do}
+	if need.Right == access.Write {
+		need.Name = q.Space
+	}
+	if err := s.Check(need); err != nil {
 		return nil, err
 	}
 	switch q.Do {
@@ -213,7 +218,7 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
-	case "reader-status", "backup-status": // it changes nothing, and is polled
+	case "reader-status", "backup-status", "reader-ids": // too frequent for the audit log
 		return s.inner.Operate(ctx, request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))

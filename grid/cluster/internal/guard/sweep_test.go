@@ -248,7 +248,8 @@ func (s *sweep) methods(svc rpc.Service) {
 		try("Inspect "+what, guard.InspectRights[what], s.role.OnAll, failure(svc.Inspect(ctx, what+" "+accesstest.Space)))
 	}
 	for _, do := range append(slices.Collect(maps.Keys(guard.OperateRights)), "unknown") {
-		try("Operate "+do, guard.OperateRights[do], 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"durable","DO":%q,"request":{"verb":"whoami"}}`, do))))
+		try("Operate "+do, guard.OperateRights[do], s.role.OnAll, failure(svc.Operate(ctx,
+			fmt.Appendf(nil, `{"do":"durable","DO":%q,"space":%q,"request":{"verb":"whoami"}}`, do, accesstest.Space))))
 	}
 	try("Operate with any path", 0, 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"copy","dir":%q}`, s.TempDir()))))
 	for _, verb := range append(slices.Collect(maps.Keys(access.VerbRights)), "unknown") {

@@ -27,8 +27,9 @@ var operateRights = map[string]access.Right{
 	"backup-add":    access.Grant, // it sends all data and the hashes of all passwords elsewhere
 	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
 	"backup-remove": access.Operate, "backup-check": membersOnly,
-	"durable": access.LoggedIn,
-	access.Do: access.LoggedIn, // and what access.VerbRights says
+	"reader-ids": access.Write, // on the whole space that it names
+	"durable":    access.LoggedIn,
+	access.Do:    access.LoggedIn, // and what access.VerbRights says
 }
 
 // membersOnly is the right that no user has.
@@ -49,5 +50,5 @@ var controlRights = map[string]access.Right{
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
 	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
-	"SetBackups": membersOnly, "SetSlowDisk": membersOnly,
+	"SetBackups": membersOnly, "SetSlowDisk": membersOnly, "SetLimits": membersOnly,
 }

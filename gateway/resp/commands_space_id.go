@@ -1,0 +1,24 @@
+package resp
+
+import (
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
+)
+
+// spaceWriteWithID is SPACE.WRITE under the next id of the table's sequence. It answers with the id and the version.
+func spaceWriteWithID(cs *connState, def *space.Definition, op space.Op) {
+	ids, err := cs.commands.grid.NextIDs(cs.ctx, def.Name, 1)
+	if err != nil {
+		cs.fail(err)
+		return
+	}
+	declared.SetID(&op, ids[0])
+	r, err := cs.runSpaceOp(op)
+	if err != nil {
+		cs.fail(err)
+		return
+	}
+	cs.out.Array(2)
+	cs.out.Int(ids[0])
+	cs.out.Int(int64(r.Version))
+}

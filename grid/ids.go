@@ -1,0 +1,44 @@
+package grid
+
+import (
+	"context"
+
+	"github.com/spacegrid/spacegrid/internal/network/access"
+)
+
+// NextIDs returns n ids for new entries of a space that a reader with owner: grid fills from a table whose key
+// is serial or an identity. They come from the table's sequence, so no other call and no SQL insert gets them. They
+// are neither consecutive nor ordered by time, and those that you do not use leave gaps.
+//
+// Members draw ids in blocks, so NextIDs rarely waits for the database. If it does, it fails with ErrUnavailable
+// after two seconds. It fails with ErrInvalid if the space has no sequence that the reader may use, or the grid
+// is below level 15. In a secured grid it takes the right write on the whole space.
+func (g *Grid) NextIDs(ctx context.Context, spaceName string, n int) ([]int64, error) {
+	var self MemberID
+	if g.node != nil {
+		self = g.node.Name()
+	}
+	return g.handle.NextIDs(ctx, self, spaceName, n)
+}
+
+// NextID returns an id for a new entry. It blocks and fails as [Grid.NextIDs] does.
+func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
+	if err := s.checkOpen(); err != nil {
+		return 0, err
+	}
+	ids, err := s.g.NextIDs(ctx, s.def.Name, 1)
+	if err != nil {
+		return 0, err
+	}
+	return ids[0], nil
+}
+
+// NextID is [Space.NextID] in a transaction or a handler. The id is not part of the transaction: an attempt that
+// aborts leaves a gap, and the next attempt gets another id.
+func (v TxSpace[T]) NextID() (int64, error) {
+	ctx := v.tx.ctx
+	if v.tx.local() {
+		ctx = access.With(ctx, nil) // a handler has the member's rights
+	}
+	return v.s.NextID(ctx)
+}

@@ -1,0 +1,141 @@
+package readers
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// A block has minIDBlock ids at first, because a member that stops wastes what is left of it. The size
+	// doubles, up to maxIDBlock, whenever the next block is needed within idBlockTime.
+	minIDBlock  = 64
+	maxIDBlock  = 8192
+	idBlockTime = time.Second
+	// idWait limits how long a request waits for a block, and idDrawTimeout the query that draws one.
+	idWait        = 2 * time.Second
+	idDrawTimeout = 10 * time.Second
+	// idRetryPause is how long the failure of a draw is the answer, before the database is asked again.
+	idRetryPause = time.Second
+)
+
+var errIDsClosed = errors.New("readers: the member is closing")
+
+// idSource identifies a sequence. Other settings may give the space another table.
+type idSource struct {
+	space  space.ID
+	reader uint64
+	config string
+}
+
+// drawFunc draws n ids from the database.
+type drawFunc func(ctx context.Context, n int) ([]int64, error)
+
+// idBlocks hands out ids from blocks that it has drawn from sequences. It prefetches the next block when half of
+// one is used, so a request rarely waits for the database. A space has one draw in flight at a time. The zero
+// value is ready.
+type idBlocks struct {
+	drawing sync.WaitGroup
+
+	mu     sync.Mutex
+	blocks map[space.ID]*idBlock
+	draws  map[*idDraw]struct{} // in flight
+	closed bool
+}
+
+type idBlock struct {
+	source idSource
+	ids    []int64
+	size   int
+	last   *idDraw // nil before the first
+}
+
+// idDraw is one query. The lock of idBlocks guards ended and err.
+type idDraw struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	ended  time.Time // zero while it is in flight
+	err    error
+}
+
+// take returns n ids. It blocks for up to idWait if the block has fewer.
+func (b *idBlocks) take(ctx context.Context, from idSource, n int, draw drawFunc) ([]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, idWait)
+	defer cancel()
+	for {
+		ids, drawn, err := b.tryTake(ctx, from, n, draw)
+		if ids != nil || err != nil {
+			return ids, err
+		}
+		select {
+		case <-drawn:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryTake returns the ids, or else an error or a channel that is closed when it is worth trying again.
+func (b *idBlocks) tryTake(ctx context.Context, from idSource, n int, draw drawFunc) (ids []int64, drawn <-chan struct{}, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return nil, nil, errIDsClosed
+	}
+	if b.blocks == nil {
+		b.blocks, b.draws = map[space.ID]*idBlock{}, map[*idDraw]struct{}{}
+	}
+	block := b.blocks[from.space]
+	if block == nil || block.source != from {
+		block = &idBlock{source: from, size: minIDBlock}
+		b.blocks[from.space] = block
+	}
+	if len(block.ids) >= n {
+		ids, block.ids = block.ids[:n:n], block.ids[n:]
+	}
+	if (ids == nil || len(block.ids) < block.size/2) && block.mayDraw() {
+		b.startDraw(ctx, block, n, draw)
+	}
+	if ids != nil {
+		return ids, nil, nil
+	}
+	return nil, block.last.done, block.last.err
+}
+
+func (b *idBlock) mayDraw() bool {
+	return b.last == nil || !b.last.ended.IsZero() && (b.last.err == nil || time.Since(b.last.ended) >= idRetryPause)
+}
+
+// startDraw extends a block by at least n ids. The draw outlives the request that started it.
+func (b *idBlocks) startDraw(ctx context.Context, block *idBlock, n int, draw drawFunc) {
+	if last := block.last; last != nil && last.err == nil && time.Since(last.ended) < idBlockTime {
+		block.size = min(2*block.size, maxIDBlock)
+	}
+	n = max(n, block.size)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), idDrawTimeout)
+	d := &idDraw{cancel: cancel, done: make(chan struct{})}
+	block.last, b.draws[d] = d, struct{}{}
+	b.drawing.Go(func() {
+		defer cancel()
+		ids, err := draw(ctx, n)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		block.ids, d.ended, d.err = append(block.ids, ids...), time.Now(), err
+		delete(b.draws, d)
+		close(d.done)
+	})
+}
+
+// close ends the draws in flight, and waits for them.
+func (b *idBlocks) close() {
+	b.mu.Lock()
+	b.closed = true
+	for d := range b.draws {
+		d.cancel()
+	}
+	b.mu.Unlock()
+	b.drawing.Wait()
+}

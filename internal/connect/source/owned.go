@@ -1,0 +1,28 @@
+package source
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// This file has what a Source may offer in addition, for tables with OwnerGrid.
+
+// ErrNoIDs means that a table cannot give ids until somebody changes the database. Wrap it with the reason,
+// which clients get to see.
+var ErrNoIDs = errors.New("no id can be drawn")
+
+// Limiter is a Source that knows what the columns of its tables can hold.
+type Limiter interface {
+	// Limits returns the current limits of a table, as Check has them in its Description. It is polled, so it
+	// is cheap while the table has not changed.
+	Limits(ctx context.Context, table int) (space.Limits, error)
+}
+
+// Sequencer is a Source whose tables may take their keys from a sequence.
+type Sequencer interface {
+	// NextIDs draws n values from the sequence of a table's key. The database never gives them out again, even
+	// after a crash.
+	NextIDs(ctx context.Context, table, n int) ([]int64, error)
+}

@@ -1,0 +1,80 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+)
+
+// columnsVersionQuery fingerprints the columns of the table named $1, without a lock on it. The xmin of a
+// catalog row changes whenever the row does.
+const columnsVersionQuery = `
+SELECT md5(coalesce(string_agg(concat(attrelid, ':', xmin), ',' ORDER BY attnum), '')) FROM pg_attribute WHERE attrelid = to_regclass($1)`
+
+// enforceNote explains the setting in a plan.
+const enforceNote = "With enforce, the grid refuses a write that a column cannot hold, by its length, range or NOT NULL. It needs level 15."
+
+// knownLimits are the limits of a table as of one version of its columns.
+type knownLimits struct {
+	table   string // quoted for SQL
+	version string
+	limits  space.Limits
+}
+
+var _ source.Limiter = (*database)(nil)
+
+// Limits implements source.Limiter.
+func (db *database) Limits(ctx context.Context, table int) (space.Limits, error) {
+	c := &db.config.Tables[table]
+	if !c.Enforce {
+		return space.Limits{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	// The version is read first, so a change in between only causes one more reading.
+	var next knownLimits
+	if cached, ok := db.limits.Load(table); ok {
+		known := cached.(knownLimits)
+		if err := db.pool.QueryRow(ctx, columnsVersionQuery, known.table).Scan(&next.version); err != nil {
+			return space.Limits{}, fmt.Errorf("read the catalog for table %s: %w", c.Table, err)
+		}
+		if next.version == known.version {
+			return known.limits, nil
+		}
+	}
+	described, err := pgtable.Describe(ctx, db.pool, c.Table)
+	if err != nil {
+		return space.Limits{}, err
+	}
+	if next.limits, err = c.limitsOf(described); err != nil {
+		return space.Limits{}, err
+	}
+	next.table = described.SQL()
+	db.limits.Store(table, next)
+	return next.limits, nil
+}
+
+// limitsOf returns the limits of the mapped columns that a table has now, or none without Enforce. Key must be
+// filled in.
+func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
+	if !t.Enforce {
+		return space.Limits{}, nil
+	}
+	var list []space.Limit
+	for i := range described.Columns {
+		column := &described.Columns[i]
+		listed := slices.ContainsFunc(t.Columns, func(c columnConfig) bool { return c.Name == column.Name })
+		if listed || len(t.Columns) == 0 && column.Type.Supported() {
+			list = append(list, column.Limit(slices.Contains(t.Key, column.Name)))
+		}
+	}
+	limits, err := space.NewLimits(list)
+	if err != nil {
+		return limits, fmt.Errorf("%s has too many columns for enforce; map fewer, or leave it out: %w", described, err)
+	}
+	return limits, nil
+}
