@@ -272,12 +272,12 @@ func TestStoredValuesAreConvertedWithoutLoss(t *testing.T) {
 		t.Errorf("%+v, %v", e, err)
 	}
 	for text, want := range map[string]string{
-		`{"n":12.5}`:                 `entry "b": field "n": 12.5 does not fit int (it is a float)`,
-		`{"small":256.0}`:            `field "small": 256.0 does not fit uint8`,
-		`{"at":"2026-01-01"}`:        `field "at": "2026-01-01" does not fit time.Time (it is a string)`,
-		`{"price":"nope"}`:           `field "price": "nope" does not fit decimal.Decimal`,
-		`{"seats":{"3":[]}}`:         `field "seats.3": [] does not fit bool (it is a list)`,
-		`{"ref":"sixteen letters!"}`: `field "ref"`,
+		`{"n":12.5}`:                   `entry "b": field "n": 12.5 does not fit int (it is a float)`,
+		`{"small":256.0}`:              `field "small": 256.0 does not fit uint8`,
+		`{"at":"2026-01-01T00:00:00"}`: `field "at": "2026-01-01T00:00:00" does not fit time.Time (it is a string)`,
+		`{"price":"nope"}`:             `field "price": "nope" does not fit decimal.Decimal`,
+		`{"seats":{"3":[]}}`:           `field "seats.3": [] does not fit bool (it is a list)`,
+		`{"ref":"sixteen letters!"}`:   `field "ref"`,
 	} {
 		putEntry(ctx, t, g, "events", "b", fromJSON(t, text), 0)
 		_, err := events.Read(ctx, "b")

@@ -33,6 +33,7 @@ func failure[T any](_ T, err error) error { return err }
 // everyCommand returns a control command of each kind that the decoder knows, with fields of zero.
 func everyCommand() map[string]control.Command {
 	all := map[string]control.Command{"CreateSpace": &control.CreateSpace{Definition: space.Definition{Name: accesstest.Space}}}
+	all["SetLimits"] = &control.SetLimits{} // a definition does not decode from zeros
 	for kind := range 256 {
 		for size := range 64 {
 			if c, err := control.DecodeCommand(append([]byte{1, byte(kind)}, make([]byte, size)...)); err == nil {
