@@ -67,7 +67,7 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
-	case readers.DoCheck, readers.DoStatus, readers.DoVerify:
+	case readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs:
 		return s.operateReaders(ctx, request)
 	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck:
 		return s.operateBackups(ctx, request)
@@ -210,7 +210,7 @@ func (s *sinks) durable(ctx context.Context, id DeadLetterID, version uint64) ([
 		return nil, err
 	}
 	for _, def := range node.Router().State().Sinks {
-		if !def.Required || def.Kind == "" {
+		if !def.Required || def.Kind == "" || s.ignores(&def, id) {
 			continue
 		}
 		fed := *s.fed.Load()

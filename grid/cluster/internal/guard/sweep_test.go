@@ -33,6 +33,7 @@ func failure[T any](_ T, err error) error { return err }
 // everyCommand returns a control command of each kind that the decoder knows, with fields of zero.
 func everyCommand() map[string]control.Command {
 	all := map[string]control.Command{"CreateSpace": &control.CreateSpace{Definition: space.Definition{Name: accesstest.Space}}}
+	all["SetLimits"] = &control.SetLimits{} // a definition does not decode from zeros
 	for kind := range 256 {
 		for size := range 64 {
 			if c, err := control.DecodeCommand(append([]byte{1, byte(kind)}, make([]byte, size)...)); err == nil {
@@ -248,7 +249,8 @@ func (s *sweep) methods(svc rpc.Service) {
 		try("Inspect "+what, guard.InspectRights[what], s.role.OnAll, failure(svc.Inspect(ctx, what+" "+accesstest.Space)))
 	}
 	for _, do := range append(slices.Collect(maps.Keys(guard.OperateRights)), "unknown") {
-		try("Operate "+do, guard.OperateRights[do], 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"durable","DO":%q,"request":{"verb":"whoami"}}`, do))))
+		try("Operate "+do, guard.OperateRights[do], s.role.OnAll, failure(svc.Operate(ctx,
+			fmt.Appendf(nil, `{"do":"durable","DO":%q,"space":%q,"request":{"verb":"whoami"}}`, do, accesstest.Space))))
 	}
 	try("Operate with any path", 0, 0, failure(svc.Operate(ctx, fmt.Appendf(nil, `{"do":"copy","dir":%q}`, s.TempDir()))))
 	for _, verb := range append(slices.Collect(maps.Keys(access.VerbRights)), "unknown") {
