@@ -11,9 +11,10 @@ import (
 // told is what the host of an ordered stream has found out about a partition, until the loop takes it over.
 type told struct {
 	standing *merge.Standing
-	trimmed  bool  // the changelog no longer has what follows the watermark
-	newSpace bool  // the sink lacks a space
-	err      error // why no change could be offered
+	passed   uint64 // see merge.Cursor
+	trimmed  bool   // the changelog no longer has what follows the watermark
+	newSpace bool   // the sink lacks a space
+	err      error  // why no change could be offered
 }
 
 // Offer answers the host of an ordered stream for the partitions that have the given ends: see [Ordering]. It leaves
@@ -52,7 +53,7 @@ func (p *Pump) tell(id space.PartitionID, c *merge.Cursor) (*feed, space.Epoch) 
 	}
 	if c.Refence || c.Resync || c.Watermark > f.watermark || c.Letters != f.letters || c.Parked != f.parked {
 		f.told.standing, f.told.newSpace = new(c.Standing), f.told.newSpace || c.Resync
-		f.asked.refence = f.asked.refence || c.Refence
+		f.told.passed, f.asked.refence = f.told.passed+c.Passed, f.asked.refence || c.Refence
 		p.enqueueLocked(f)
 	}
 	if p.mu.paused || f.asked != (asked{}) || f.told.newSpace {
@@ -98,7 +99,7 @@ func (p *Pump) heedHost(f *feed) {
 	f.told = told{}
 	following := f.state == Following || f.state == Ahead
 	if s := t.standing; following && s != nil && s.History == f.history && s.Watermark >= f.watermark {
-		p.deliveredLocked(f, s)
+		p.deliveredLocked(f, s, t.passed)
 	}
 	switch {
 	case !following:
@@ -113,11 +114,10 @@ func (p *Pump) heedHost(f *feed) {
 	}
 }
 
-// deliveredLocked records that the host has brought the sink to a standing.
-func (p *Pump) deliveredLocked(f *feed, s *merge.Standing) {
-	passed := uint64(s.Watermark - f.watermark)
+// deliveredLocked records that the host has brought the sink to a standing, past so many of its changes.
+func (p *Pump) deliveredLocked(f *feed, s *merge.Standing, passed uint64) {
 	f.rate.add(p.cfg.Now(), int(passed))
-	p.mu.stats.Read += passed
+	p.mu.stats.Read += uint64(s.Watermark - f.watermark)
 	p.mu.stats.Durable += passed
 	p.mu.stats.Dead += s.Letters - min(s.Letters, f.letters)
 	p.mu.stats.Parked += s.Parked - min(s.Parked, f.parked)

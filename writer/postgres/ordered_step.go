@@ -42,7 +42,7 @@ func (s *step) deletes() bool {
 // stepsOf returns the steps of a transaction in the order of its writes.
 func (o *orderedSession) stepsOf(items []item, refusals map[datapump.LetterID]string) []step {
 	steps := make([]step, 0, len(items))
-	placed, recreates := true, false
+	placed := true
 	for _, x := range items {
 		mark, _ := order.MarkOf(x.change.Extra)
 		s := step{item: x, layout: o.known[place{x.partition, x.change.Space}], position: uint64(mark.Place.Write)}
@@ -51,17 +51,29 @@ func (o *orderedSession) stepsOf(items []item, refusals map[datapump.LetterID]st
 		}
 		if mark.Place.Deleted != 0 && s.replacesRow() {
 			steps = append(steps, step{item: x, kind: stepDelete, layout: s.layout, position: uint64(mark.Place.Deleted)})
-			s.kind, recreates = stepCreate, true
+			s.kind = stepCreate
 		}
 		steps, placed = append(steps, s), placed && mark.Place.Write != 0
 	}
 	switch {
 	case placed:
 		slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.position, b.position) })
-	case !recreates:
+	case !repeatsRow(steps):
 		slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.rank(), b.rank()) })
 	}
 	return steps
+}
+
+// repeatsRow reports whether two steps are of one row. Their order, that of the changelog, must then stay.
+func repeatsRow(steps []step) bool {
+	if len(steps) < 2 {
+		return false
+	}
+	rows := make(map[entryID]bool, len(steps))
+	for i := range steps {
+		rows[steps[i].id()] = true
+	}
+	return len(rows) < len(steps)
 }
 
 // rank derives an order from the foreign keys, for a client that has not sent its own: parents are written before their

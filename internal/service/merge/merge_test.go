@@ -141,3 +141,18 @@ func TestMissing(t *testing.T) {
 		}
 	}
 }
+
+// The changes of a command are one transaction, also in a log that has left out those of other spaces.
+func TestCommandWithGaps(t *testing.T) {
+	changes := []space.Change{{Seq: 3, More: 1, Key: []byte("a")}, {Seq: 7, Key: []byte("b")}, {Seq: 12, Key: []byte("c")}}
+	log := merge.Log{
+		Wants: func(*space.Change) (bool, error) { return true, nil },
+		Read: func(_ []space.Change, after space.Seq, _ int) ([]space.Change, error) {
+			return slices.DeleteFunc(slices.Clone(changes), func(c space.Change) bool { return c.Seq <= after }), nil
+		},
+	}
+	o, _, err := log.Offer(&merge.End{Last: 10}, 0, 1000)
+	if err != nil || !o.Complete || o.Through != 10 || len(o.Changes) != 2 || o.Changes[0].More != 4 {
+		t.Errorf("the offer is %+v, %v", o, err)
+	}
+}

@@ -40,6 +40,7 @@ type queue struct {
 	clock   space.Time
 	items   []*item // in the order of Seq; released ones stay until all before them are
 	bytes   int
+	passed  uint64 // see Cursor.Passed
 	// latest is the running maximum of the stamps, which keeps the order of Seq.
 	latest order.Stamp
 	// resolved is the highest resolved stamp that was read, and limit what it allows in this round.
@@ -102,14 +103,14 @@ func (m *Merger) Sync(standings []Standing) {
 	}
 }
 
-// Cursors returns what to ask the leaders for.
+// Cursors returns the next request to the leaders.
 func (m *Merger) Cursors() []Cursor {
 	share := max(minPartitionBytes, bufferBytes/max(1, len(m.queues)))
 	cursors := make([]Cursor, len(m.queues))
 	for i := range m.queues {
 		q := &m.queues[i]
-		cursors[i] = Cursor{Standing: q.Standing, After: q.through, Room: max(0, share-q.bytes)}
-		if m.stalled && q.limit == m.bound {
+		cursors[i] = Cursor{Standing: q.Standing, Passed: q.passed, After: q.through, Room: max(0, share-q.bytes)}
+		if q.passed = 0; m.stalled && q.limit == m.bound {
 			cursors[i].Room = share
 		}
 	}
@@ -262,7 +263,9 @@ func (q *queue) advance() Section {
 	s := Section{History: q.History, Epoch: q.epoch, After: q.Watermark, Through: q.through, Clock: q.clock}
 	n := 0
 	for ; n < len(q.items) && q.items[n].commit.released; n++ {
-		q.bytes -= sizeOf(&q.items[n].change)
+		if q.bytes -= sizeOf(&q.items[n].change); q.items[n].change.Space != 0 {
+			q.passed++
+		}
 	}
 	if q.items = slices.Delete(q.items, 0, n); len(q.items) > 0 {
 		s.Through, s.Clock = q.items[0].change.Seq-1, q.items[0].change.At

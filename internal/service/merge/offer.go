@@ -26,59 +26,85 @@ type Log struct {
 	Wants func(c *space.Change) (bool, error)
 }
 
-// Offer returns the changes between after and the end, as far as room allows, and their size in bytes.
+// Offer returns the changes between after and the end, as far as room allows, and their size in bytes. The seqs of the log may
+// have gaps.
 func (l Log) Offer(end *End, after space.Seq, room int) (o Offer, size int, err error) {
-	o = Offer{Partition: end.Partition, Through: after, Prepared: end.Prepared}
+	b := offerBuilder{Log: l, end: end, offer: Offer{Partition: end.Partition, Through: after, Prepared: end.Prepared}}
 	var read []space.Change
-	for scanned := 0; o.Through < end.Last && size < room && scanned < maxScanBytes; {
-		if read, err = l.Read(read[:0], o.Through, max(room-size, minReadBytes)); err != nil || len(read) == 0 {
+	for scanned := 0; err == nil && b.offer.Through < end.Last && b.size < room && scanned < maxScanBytes; {
+		if read, err = l.Read(read[:0], b.offer.Through, max(room-b.size, minReadBytes)); len(read) == 0 {
 			break
 		}
-		for i := 0; i < len(read) && read[i].Seq <= end.Last && size < room; i++ {
-			added, err := l.add(&o, read[i:], end.Zero)
-			if err != nil {
-				return o, size, err
+		for i := 0; err == nil && i < len(read) && b.size < room; i++ {
+			if read[i].Seq > end.Last {
+				b.offer.Through = end.Last
+				break
 			}
-			size, scanned = size+added, scanned+sizeOf(&read[i])
+			err, scanned = b.add(read[i:]), scanned+sizeOf(&read[i])
 		}
 	}
-	o.Complete = o.Through >= end.Last
-	return o, size, err
+	b.offer.Complete = b.offer.Through >= end.Last
+	return b.offer, b.size, err
 }
 
-// add passes the first of the changes, and returns the bytes that the offer has grown by.
-func (l Log) add(o *Offer, changes []space.Change, zero int64) (int, error) {
+type offerBuilder struct {
+	Log
+	end   *End
+	offer Offer
+	size  int
+	last  space.Seq // the last change that the sink gets of the current command
+}
+
+// add passes the first of the changes, which have the rest of its command.
+func (b *offerBuilder) add(changes []space.Change) error {
 	c := changes[0]
-	wanted, err := l.Wants(&c)
+	command := changes[:min(len(changes), c.More+1)]
+	wanted, err := b.Wants(&c)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	mark, marked := order.MarkOf(c.Extra)
 	if !marked {
-		mark = order.Mark{Stamp: order.Stamp{Count: uint64(max(1, zero+int64(c.At)))}} // the time of day, before all stamps
+		mark = order.Mark{Stamp: order.Stamp{Count: uint64(max(1, b.end.Zero+int64(c.At)))}} // the time of day, before all stamps
 	}
-	o.Through, o.Clock, o.Resolved = c.Seq, c.At, order.Max(o.Resolved, mark.Resolved())
+	b.offer.Through, b.offer.Clock, b.offer.Resolved = c.Seq, c.At, order.Max(b.offer.Resolved, mark.Resolved())
 	switch {
 	case wanted && !marked:
-		c.Extra = borrowedMark(changes, mark).AppendField(slices.Clip(c.Extra))
+		c.Extra = borrowedMark(command, mark).AppendField(slices.Clip(c.Extra))
+		fallthrough
 	case wanted:
+		c.More, err = b.distanceToLast(command)
 	case marked && c.Txn != (space.TxnID{}):
 		// This may be the home of a two-phase commit, whose stamp is that of the whole transaction.
 		c = space.Change{Seq: c.Seq, Op: space.Claimed, At: c.At, Txn: c.Txn, Extra: mark.AppendField(nil)}
 	default:
-		return 0, nil
+		return nil
 	}
-	if c.Apart {
-		c.More = 0 // it is a transaction of its own
-	}
-	o.Changes = append(o.Changes, c)
-	return sizeOf(&c), nil
+	b.offer.Changes, b.size = append(b.offer.Changes, c), b.size+sizeOf(&c)
+	return err
 }
 
-// borrowedMark returns the mark for the first of the changes, which has none. That is the one of its entry, if that
+// distanceToLast returns the More of an offered change. That is the same whether the log has the changes of other spaces or not.
+func (b *offerBuilder) distanceToLast(command []space.Change) (int, error) {
+	first := &command[0]
+	if first.Apart {
+		return 0, nil // it is a transaction of its own
+	}
+	for i := len(command) - 1; b.last < first.Seq; i-- {
+		wanted, err := b.Wants(&command[i])
+		if err != nil {
+			return 0, err
+		}
+		if wanted || i == 0 {
+			b.last = command[i].Seq
+		}
+	}
+	return int(b.last - first.Seq), nil
+}
+
+// borrowedMark returns the mark for the first change of a command, which has none. That is the one of its entry, if that
 // follows in the same command as it does after elements, or else the fallback.
-func borrowedMark(changes []space.Change, fallback order.Mark) *order.Mark {
-	command := changes[:min(len(changes), changes[0].More+1)]
+func borrowedMark(command []space.Change, fallback order.Mark) *order.Mark {
 	if at := slices.IndexFunc(command, func(c space.Change) bool { return !c.Op.OfElements() && c.Cause != space.Replaced }); at > 0 {
 		if mark, ok := order.MarkOf(command[at].Extra); ok {
 			return &mark

@@ -45,8 +45,10 @@ type Standing struct {
 // Cursor tells a leader how far the sink has come in a partition, and which changes the host wants next.
 type Cursor struct {
 	Standing
-	After space.Seq `json:"after"`
-	Room  int       `json:"room,omitempty"` // bytes, which one change may exceed
+	// Passed counts the sink's changes that the watermark has passed since the last request.
+	Passed uint64    `json:"passed,omitempty"`
+	After  space.Seq `json:"after"`
+	Room   int       `json:"room,omitempty"` // bytes, which one change may exceed
 	// Refence asks the leader to fence the sink again, and Resync to replace the partition there.
 	Refence bool `json:"refence,omitempty"`
 	Resync  bool `json:"resync,omitempty"`
@@ -74,7 +76,8 @@ type Offer struct {
 	Prepared order.Stamp `json:"prepared,omitzero"`
 	// Resolved is the highest resolved stamp among the changes that were read.
 	Resolved order.Stamp `json:"resolved,omitzero"`
-	// Changes all have a mark. One of space 0 only stands for a transaction whose change the sink does not get.
+	// Changes all have a mark. One of space 0 only stands for a transaction whose change the sink does not get. More is
+	// the distance in seqs to the last offered change of the command.
 	Changes Changes `json:"changes,omitempty"`
 }
 
