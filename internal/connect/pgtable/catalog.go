@@ -113,15 +113,14 @@ SELECT format_type(t.oid, $2), format_type(t.oid, -1), t.typname::text, t.typnam
 FROM pg_type t WHERE t.oid = $1`
 )
 
-// Describe reads a table or a view from the catalog. The name is "table" or "schema.table", and is
-// case-sensitive. A name with a double quote in it is read as SQL. Columns of a type without a
-// mapping are described too; [NewCodec] refuses them.
+// Describe reads a table or a view from the catalog. [ParseName] says how the name is read. Columns
+// of a type without a mapping are described too; [NewCodec] refuses them.
 func Describe(ctx context.Context, db Querier, name string) (*Table, error) {
-	quoted := name
-	if !strings.Contains(name, `"`) {
-		quoted = pgx.Identifier(strings.SplitN(name, ".", 2)).Sanitize()
+	parts, err := ParseName(name)
+	if err != nil {
+		return nil, err
 	}
-	t, err := describe(ctx, db, quoted)
+	t, err := describe(ctx, db, parts.Sanitize())
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("table %s %w; names are case-sensitive, and need their schema unless it is in the search path", name, ErrNoTable)
