@@ -25,7 +25,9 @@ SELECT current_setting('server_version_num')::int, current_setting('wal_level'),
 	quote_ident(current_user), quote_ident(current_database()), has_database_privilege(current_database(), 'CREATE'),
 	(SELECT rolreplication OR rolsuper FROM pg_roles WHERE rolname = current_user),
 	current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots WHERE slot_name <> $1),
-	to_regnamespace('spacegrid') IS NOT NULL`
+	to_regnamespace('spacegrid') IS NOT NULL, current_setting('default_transaction_read_only')::bool,
+	coalesce((SELECT has_schema_privilege(n.oid, 'USAGE') AND (has_schema_privilege(n.oid, 'CREATE') OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid))
+		FROM pg_namespace n WHERE nspname = 'spacegrid'), false)`
 
 const rightsQuery = `
 SELECT pg_has_role(relowner, 'USAGE'), has_table_privilege(oid, 'DELETE'), row_security_active(oid) FROM pg_class WHERE oid = $1`
@@ -41,6 +43,8 @@ type server struct {
 	canReplicate       bool
 	freeSlots          int
 	hasWriteBackSchema bool
+	readOnly           bool // its transactions are, by default
+	canUseSchema       bool // the one for writing behind
 }
 
 // tableRights are the role's rights on a table as a whole.
@@ -93,7 +97,7 @@ func (db *database) describeServer(ctx context.Context) (*server, error) {
 	s := new(server)
 	var pid uint32
 	err = conn.QueryRow(ctx, serverQuery, db.slot).Scan(&s.version, &s.walLevel, &s.standby, &pid,
-		&s.role, &s.database, &s.canCreate, &s.canReplicate, &s.freeSlots, &s.hasWriteBackSchema)
+		&s.role, &s.database, &s.canCreate, &s.canReplicate, &s.freeSlots, &s.hasWriteBackSchema, &s.readOnly, &s.canUseSchema)
 	if err != nil {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
 	}
@@ -112,20 +116,39 @@ func (db *database) checkPrerequisites(ctx context.Context, s *server, tables []
 	}
 	if db.config.follows() {
 		p.add(db.checkReplication(ctx, s))
+		p.add(db.checkNotSynchronous(ctx))
 		if db.config.Publication != "" {
 			p.add(db.checkPublication(ctx, tables))
+			p.add(db.checkGeneratedPublished(ctx))
 		} else if !s.canCreate {
 			p.addf("role %s may not create a publication; set publication to an existing one, or run: GRANT CREATE ON DATABASE %s TO %[1]s", s.role, s.database)
 		}
 	}
-	writes := slices.ContainsFunc(db.config.Tables, func(t tableConfig) bool { return !t.followed() })
-	if writes && !s.canCreate && !s.hasWriteBackSchema {
-		p.addf("role %s may not create the schema that writing behind needs; run: CREATE SCHEMA spacegrid AUTHORIZATION %[1]s", s.role)
+	if slices.ContainsFunc(db.config.Tables, func(t tableConfig) bool { return !t.followed() }) {
+		p.add(s.checkWriteBack())
 	}
 	for _, t := range tables {
 		if t != nil {
 			p.add(db.checkRights(ctx, s, t))
 		}
+		if t != nil && !t.followed() {
+			p.add(t.checkWritable(ctx, db.pool))
+		}
+	}
+	return p.err()
+}
+
+// checkWriteBack lists what keeps the sink from writing anything.
+func (s *server) checkWriteBack() error {
+	var p problems
+	switch {
+	case !s.hasWriteBackSchema && !s.canCreate:
+		p.addf("role %s may not create the schema that writing behind needs; run: CREATE SCHEMA spacegrid AUTHORIZATION %[1]s", s.role)
+	case s.hasWriteBackSchema && !s.canUseSchema:
+		p.addf("role %s may not use the schema that writing behind needs; run: GRANT USAGE, CREATE ON SCHEMA spacegrid TO %[1]s", s.role)
+	}
+	if s.readOnly {
+		p.addf("the transactions of role %s are read-only; run: ALTER ROLE %[1]s SET default_transaction_read_only = off", s.role)
 	}
 	return p.err()
 }
@@ -175,9 +198,7 @@ func (db *database) checkRights(ctx context.Context, s *server, t *table) error 
 	need("SELECT", func(c pgtable.Column) bool { return c.CanSelect })
 	if !t.followed() {
 		need("INSERT", func(c pgtable.Column) bool { return c.CanInsert || c.Generated })
-		need("UPDATE", func(c pgtable.Column) bool {
-			return c.CanUpdate || c.Generated || c.AlwaysIdentity || slices.Contains(t.keyColumns(), c.Name)
-		})
+		need("UPDATE", func(c pgtable.Column) bool { return c.CanUpdate || c.Generated })
 		need("DELETE", func(pgtable.Column) bool { return r.canDelete })
 	}
 	var p problems

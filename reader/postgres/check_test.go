@@ -69,7 +69,7 @@ func TestCheckNamesEverything(t *testing.T) {
 	_, _, err := f.open(f.dsn+" user=weak", `tables: [{table: keyless}, {table: odd}, {table: seen}, {table: anonymous}, {table: fleeting},
   {table: deferred}, {table: loose, key: [n]}, {table: parent}, {table: private}, {table: Missing},
   {table: written, owner: grid, where: nonsense, indexes: [{fields: [x]}]}, {table: public.written, space: again}]`).Check(t.Context())
-	f.wantError(err, "keyless has no primary key", "type pair", "seen is a view", "ALTER TABLE anonymous REPLICA IDENTITY FULL",
+	f.wantError(err, "keyless has no primary key", "type pair", "seen is a view", "ALTER TABLE anonymous REPLICA IDENTITY USING INDEX",
 		"ALTER TABLE fleeting SET LOGGED", "table deferred is deferrable", "loose has no unique index", "child inherits", "BYPASSRLS",
 		"Missing does not exist", `column "nonsense"`, "index x", "written is listed twice", "ALTER ROLE weak REPLICATION",
 		"GRANT CREATE ON DATABASE", "does not own table anonymous", `GRANT SELECT ON "public"."anonymous" TO weak`,

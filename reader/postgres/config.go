@@ -12,6 +12,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -45,6 +46,8 @@ type tableConfig struct {
 	Key     []string       `yaml:"key,flow"`
 	Columns []columnConfig `yaml:"columns"`
 	Indexes []indexConfig  `yaml:"indexes"` // nil takes the table's; an empty list is none
+
+	quoted string // Table, for a statement
 }
 
 type columnConfig struct {
@@ -86,7 +89,12 @@ func parseConfig(text string) (*config, error) {
 			p.addf("item %d of tables has no table", i+1)
 			continue
 		}
-		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(t.Table)), cmp.Or(t.Owner, source.OwnerDatabase)
+		name, err := pgtable.ParseName(t.Table)
+		if p.add(err); err != nil {
+			continue
+		}
+		t.quoted = name.Sanitize()
+		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(name[len(name)-1])), cmp.Or(t.Owner, source.OwnerDatabase)
 		t.validate(&p)
 		if slices.ContainsFunc(c.Tables[:i], func(u tableConfig) bool { return u.Space == t.Space }) {
 			p.addf("table %s: space %s is used twice; give each table its own", t.Table, t.Space)
@@ -95,7 +103,7 @@ func parseConfig(text string) (*config, error) {
 	return c, p.err()
 }
 
-// defaultSpace returns a table's name without its schema, with _ for what a space's name cannot have.
+// defaultSpace returns the part of a table's name after the last dot, with _ for what a space's name cannot have.
 func defaultSpace(table string) string {
 	return strings.Trim(identifier(table[strings.LastIndexByte(table, '.')+1:]), "_")
 }

@@ -69,6 +69,9 @@ func (db *database) Follow(ctx context.Context, from source.Position, state []by
 }
 
 func (f *follower) run(ctx context.Context, from source.Position, confirmed func() source.Position) (err error) {
+	if err := f.db.protectApplication(ctx); err != nil {
+		return err
+	}
 	if f.decoder.tables, err = f.describe(ctx); err != nil {
 		return err
 	}
@@ -86,6 +89,16 @@ func (f *follower) run(ctx context.Context, from source.Position, confirmed func
 	group.Go(func() error { return f.confirm(running, confirmed) })
 	group.Go(func() error { return f.watchCatalog(running, layouts) })
 	return group.Wait()
+}
+
+// protectApplication ends whatever lets following delay or fail the statements of the database's other users.
+func (db *database) protectApplication(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if err := db.removeHazards(ctx); err != nil {
+		return err
+	}
+	return db.checkNotSynchronous(ctx)
 }
 
 // describe returns the followed tables, or what keeps them from being followed.
@@ -145,6 +158,9 @@ func (f *follower) checkLayouts(ctx context.Context) ([]tableLayout, error) {
 // watchCatalog polls for DDL, which the stream shows only with a table's next change, if at all.
 func (f *follower) watchCatalog(ctx context.Context, last []tableLayout) error {
 	return every(ctx, f.db.interval, func() error {
+		if err := f.db.protectApplication(ctx); err != nil {
+			return err
+		}
 		layouts, err := f.checkLayouts(ctx)
 		if err == nil && !slices.Equal(layouts, last) {
 			last = layouts

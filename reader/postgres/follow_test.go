@@ -196,7 +196,7 @@ func TestPartitionedTable(t *testing.T) {
 	f.exec("ALTER TABLE high REPLICA IDENTITY NOTHING")
 	m.stop()
 	_, _, err := m.db.Check(t.Context())
-	f.wantError(err, "ALTER TABLE high REPLICA IDENTITY FULL")
+	f.wantError(err, "ALTER TABLE high REPLICA IDENTITY DEFAULT")
 }
 
 // DDL never leaves wrong entries: following waits while the settings do not match the table, and asks

@@ -102,7 +102,7 @@ func (db *database) grants(s *server, tables []*table) []string {
 	}
 	publish := fmt.Sprintf("  GRANT CREATE ON DATABASE %s TO %s; -- and to own the tables, for its publication", s.database, s.role)
 	if db.config.Publication != "" {
-		publish = "  " + createPublication(db.config.Publication, tables) + ";"
+		publish = "  " + s.createPublication(db.config.Publication, tables) + ";"
 	}
 	return []string{"  ALTER ROLE " + s.role + " REPLICATION;", "  GRANT SELECT" + on, publish}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -29,13 +28,6 @@ const slotQuery = `
 SELECT coalesce(database = current_database(), false), coalesce(active_pid, 0), wal_status IS NOT DISTINCT FROM 'lost',
 	coalesce(confirmed_flush_lsn - '0/0', 0)::bigint, coalesce(pg_current_wal_lsn() - restart_lsn, 0)::bigint
 FROM pg_replication_slots WHERE slot_name = $1`
-
-// publishedQuery reports whether publication $1 has every change to table $2.$3, with the columns $4.
-// Row filters and column lists are read through jsonb, because they do not exist before version 15.
-const publishedQuery = `
-SELECT EXISTS (SELECT FROM pg_publication p JOIN pg_publication_tables t USING (pubname)
-	WHERE pubname = $1 AND schemaname = $2 AND tablename = $3 AND pubinsert AND pubupdate AND pubdelete AND pubtruncate
-	AND to_jsonb(t)->>'rowfilter' IS NULL AND coalesce(to_jsonb(t)->'attnames' ?& $4::text[], true))`
 
 // slotState is a row of pg_replication_slots.
 type slotState struct {
@@ -142,47 +134,4 @@ func (db *database) Log(ctx context.Context) (log source.Log, err error) {
 		_, err = db.pool.Exec(ctx, "SELECT pg_current_xact_id()")
 	}
 	return log, err
-}
-
-// createPublication returns the statement that publishes the followed tables. It has no row filter
-// and no column list, because with those PostgreSQL can refuse the application's updates.
-func createPublication(name string, tables []*table) string {
-	var names []string
-	for _, t := range tables {
-		if t != nil && t.followed() {
-			names = append(names, t.codec.Table.SQL())
-		}
-	}
-	return fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE %s WITH (publish_via_partition_root = true)", quote(name), strings.Join(names, ", "))
-}
-
-// checkPublication verifies a publication that the settings name. Tables may be nil.
-func (db *database) checkPublication(ctx context.Context, tables []*table) error {
-	if db.config.Publication == "" {
-		return nil
-	}
-	var missing []string
-	for _, t := range tables {
-		if t == nil || !t.followed() {
-			continue
-		}
-		var columns []string
-		for _, c := range t.codec.Columns {
-			if !c.Generated {
-				columns = append(columns, c.Name)
-			}
-		}
-		var published bool
-		if err := db.pool.QueryRow(ctx, publishedQuery, db.config.Publication, t.codec.Table.Schema, t.codec.Table.Name, columns).Scan(&published); err != nil {
-			return fmt.Errorf("read publication %s: %w", db.config.Publication, err)
-		}
-		if !published {
-			missing = append(missing, t.String())
-		}
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-	return fmt.Errorf("publication %s does not exist, or lacks changes to %s; the owner of the tables defines it with: %s",
-		db.config.Publication, strings.Join(missing, " and "), createPublication(db.config.Publication, tables))
 }

@@ -57,6 +57,10 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 	if err := db.checkPublication(ctx, tables); err != nil {
 		return err
 	}
+	host, err := db.describeServer(ctx)
+	if err != nil {
+		return err
+	}
 	stream, err := db.connectReplication(ctx)
 	if err != nil {
 		return err
@@ -70,7 +74,7 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 		return err
 	}
 	if db.config.Publication == "" {
-		if _, err := s.conn.Exec(ctx, limitLockWait+createPublication(db.slot, tables)); err != nil {
+		if _, err := s.conn.Exec(ctx, limitLockWait+host.createPublication(db.slot, tables)); err != nil {
 			return fmt.Errorf("create publication %s, which waits for DDL and VACUUM on its tables: %w", db.slot, err)
 		}
 	}

@@ -1,0 +1,157 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// generatedVersion is the first release that refuses updates of a published table unless the generated
+// columns of its replica identity are published too.
+const generatedVersion = 180000
+
+const publishGenerated = "publish_generated_columns = stored"
+
+// publishedQuery reports whether publication $1 has every change to table $2.$3, with the columns $4.
+// Row filters and column lists are read through jsonb, because they do not exist before version 15.
+const publishedQuery = `
+SELECT EXISTS (SELECT FROM pg_publication p JOIN pg_publication_tables t USING (pubname)
+	WHERE pubname = $1 AND schemaname = $2 AND tablename = $3 AND pubinsert AND pubupdate AND pubdelete AND pubtruncate
+	AND to_jsonb(t)->>'rowfilter' IS NULL AND coalesce(to_jsonb(t)->'attnames' ?& $4::text[], true))`
+
+// hazardQuery lists the tables of publication $1 that have a partition, or are a table, whose updates and
+// deletes it makes fail: always, or for lack of publishGenerated. That option is read through jsonb,
+// because it does not exist before version 18.
+const hazardQuery = `
+WITH RECURSIVE tree(root, oid) AS (
+	SELECT prrelid, prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = $1
+	UNION SELECT root, inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid
+), leaves AS (
+	SELECT root, relreplident = 'f' OR indkey IS NOT NULL AS identified, ARRAY(SELECT attgenerated::text FROM pg_attribute
+		WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped AND (relreplident = 'f' OR attnum = ANY (indkey))) AS generated
+	FROM tree JOIN pg_class c USING (oid) LEFT JOIN pg_index ON indrelid = c.oid AND indisvalid AND indimmediate
+		AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
+	WHERE relkind = 'r'
+)
+SELECT root::regclass::text, bool_or(NOT identified OR 'v' = ANY (generated)) FROM leaves
+WHERE NOT identified OR 'v' = ANY (generated)
+	OR 's' = ANY (generated) AND (SELECT to_jsonb(p)->>'pubgencols' = 'n' FROM pg_publication p WHERE pubname = $1)
+GROUP BY root ORDER BY 1`
+
+// hazard is a row of hazardQuery.
+type hazard struct {
+	Table string // quoted for SQL
+	// Unpublishable is false if publishGenerated is the remedy.
+	Unpublishable bool
+}
+
+// createPublication returns the statement that publishes the followed tables. It has no row filter
+// and no column list, because with those PostgreSQL can refuse the application's updates.
+func (s *server) createPublication(name string, tables []*table) string {
+	var names []string
+	for _, t := range tables {
+		if t != nil && t.followed() {
+			names = append(names, t.codec.Table.SQL())
+		}
+	}
+	options := "publish_via_partition_root = true"
+	if s.version >= generatedVersion {
+		options += ", " + publishGenerated
+	}
+	return fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE %s WITH (%s)", quote(name), strings.Join(names, ", "), options)
+}
+
+// checkPublication verifies a publication that the settings name. Tables may be nil.
+func (db *database) checkPublication(ctx context.Context, tables []*table) error {
+	if db.config.Publication == "" {
+		return nil
+	}
+	var missing []string
+	for _, t := range tables {
+		if t == nil || !t.followed() {
+			continue
+		}
+		published, err := db.published(ctx, t)
+		if err != nil {
+			return err
+		}
+		if !published {
+			missing = append(missing, t.String())
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	s, err := db.describeServer(ctx)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("publication %s does not exist, or lacks changes to %s; the owner of the tables defines it with: %s",
+		db.config.Publication, strings.Join(missing, " and "), s.createPublication(db.config.Publication, tables))
+}
+
+// published reports whether the publication has every change to a table.
+func (db *database) published(ctx context.Context, t *table) (published bool, err error) {
+	var columns []string
+	for _, c := range t.codec.Columns {
+		if !c.Generated {
+			columns = append(columns, c.Name)
+		}
+	}
+	if err := db.pool.QueryRow(ctx, publishedQuery, db.publication(), t.codec.Table.Schema, t.codec.Table.Name, columns).Scan(&published); err != nil {
+		return false, fmt.Errorf("read publication %s: %w", db.publication(), err)
+	}
+	return published, nil
+}
+
+func (db *database) hazards(ctx context.Context) (hazards []hazard, err error) {
+	rows, err := db.pool.Query(ctx, hazardQuery, db.publication())
+	if err == nil {
+		hazards, err = pgx.CollectRows(rows, pgx.RowToStructByPos[hazard])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read publication %s: %w", db.publication(), err)
+	}
+	return hazards, nil
+}
+
+// checkGeneratedPublished refuses a publication of the user's that lacks publishGenerated where a table needs it.
+func (db *database) checkGeneratedPublished(ctx context.Context) error {
+	hazards, err := db.hazards(ctx)
+	for _, h := range hazards {
+		if !h.Unpublishable {
+			return fmt.Errorf("publication %s makes UPDATE and DELETE of table %s fail, because its replica identity has a generated column; run: ALTER PUBLICATION %s SET (%s)",
+				db.publication(), h.Table, quote(db.publication()), publishGenerated)
+		}
+	}
+	return err
+}
+
+// removeHazards keeps the reader's own publication from making the application's updates fail after DDL.
+// A table that cannot be published is taken out until it is repaired.
+func (db *database) removeHazards(ctx context.Context) error {
+	if db.config.Publication != "" {
+		return nil
+	}
+	hazards, err := db.hazards(ctx)
+	for _, h := range hazards {
+		change := "SET (" + publishGenerated + ")"
+		if h.Unpublishable {
+			change = "DROP TABLE " + h.Table
+		}
+		db.logger.WarnContext(ctx, "altering the publication, which makes updates of a table fail", "table", h.Table, "change", change)
+		if err := db.alterPublication(ctx, change); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (db *database) alterPublication(ctx context.Context, change string) error {
+	if _, err := db.pool.Exec(ctx, limitLockWait+"ALTER PUBLICATION "+db.slot+" "+change); err != nil {
+		return fmt.Errorf("alter publication %s (%s): %w", db.slot, change, err)
+	}
+	return nil
+}
