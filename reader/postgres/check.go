@@ -56,11 +56,13 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 	if err != nil {
 		return "", nil, err
 	}
-	tables, err := db.describeTables(ctx, db.pool, anyTable)
+	tables, err := db.describeTables(ctx, db.pool, describeTable, anyTable)
 	var p problems
 	p.add(err)
 	p.add(db.checkPrerequisites(ctx, s, tables))
-	p.add(db.checkSlotUnused(ctx))
+	if db.previous == nil || !db.previous.follows() {
+		p.add(db.checkSlotUnused(ctx))
+	}
 	resolved := *db.config
 	resolved.Tables = nil
 	var descriptions []source.Description
@@ -75,11 +77,16 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		def := t.codec.Definition(c.Space)
 		d := source.Description{Key: def.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
 		p.add(t.checkIndexes())
+		d.Notes, err = db.notesOn(ctx, t)
+		p.add(err)
 		// checkPrerequisites has reported a missing right, with its GRANT.
 		if d.Rows, d.Bytes, err = db.estimate(ctx, t); sqlState(err) != insufficientPrivilege || len(p) == 0 {
 			p.add(err)
 		}
 		resolved.Tables, descriptions = append(resolved.Tables, c), append(descriptions, d)
+	}
+	if db.previous != nil {
+		p.add(resolved.checkAlteration(db.previous))
 	}
 	if len(p) > 0 {
 		return "", nil, p.err()

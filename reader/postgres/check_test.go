@@ -124,7 +124,8 @@ tables:
 	m := f.load(db).follow()
 	m.expect(`DELETE FROM "Order items" WHERE id = 1`, "delete 0/1")
 	f.exec("ALTER PUBLICATION spacegrid SET (publish = 'insert')")
-	f.wantError(m.end(), "lacks changes to table Order items")
+	m.end()
+	f.wantError(m.follow().end(), "lacks changes to table Order items")
 	if f.must(db.Remove(t.Context())); f.number(createdQuery) != 1 {
 		t.Error("Remove must drop the slot, and keep a publication that is not the reader's")
 	}

@@ -34,8 +34,8 @@ type config struct {
 	Tables      []tableConfig `yaml:"tables"`
 }
 
-// tableConfig maps a table to a space. Check fills in Key, Columns and Indexes from the catalog,
-// and the grid stores the result, so that a column added later is ignored and a new type is noticed.
+// tableConfig maps a table to a space. Check fills in Key, Indexes and the types of listed
+// Columns from the catalog, and the grid stores the result. Without Columns, the table's current ones are mapped.
 type tableConfig struct {
 	Table   string         `yaml:"table"`
 	Space   string         `yaml:"space"`
@@ -44,7 +44,7 @@ type tableConfig struct {
 	Lease   time.Duration  `yaml:"lease,omitempty"`
 	Where   string         `yaml:"where,omitempty"`
 	Key     []string       `yaml:"key,flow"`
-	Columns []columnConfig `yaml:"columns"`
+	Columns []columnConfig `yaml:"columns,omitempty"`
 	Indexes []indexConfig  `yaml:"indexes"` // nil takes the table's; an empty list is none
 
 	quoted string // Table, for a statement

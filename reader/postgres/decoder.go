@@ -17,6 +17,8 @@ const identityColumn = 1
 type decoder struct {
 	tables    []*table // nil for those that are not followed
 	relations map[uint32]*relation
+	// paged says of each table whether the grid reads it by Page while it is followed.
+	paged []bool
 
 	begin     *pglogrepl.BeginMessage // of the open transaction, or nil
 	committed source.Position         // of the last Commit event
@@ -35,7 +37,9 @@ type queuedEvent struct {
 // relation maps the tuples of a followed table to its mapped columns.
 type relation struct {
 	index int   // in decoder.tables
-	from  []int // each mapped column's position in a tuple, or -1 if it is generated
+	from  []int // each mapped column's position in a tuple, or -1 if it has to be read from the table
+	// retyped says that a key column had another type, so its text is good only for finding the row.
+	retyped bool
 }
 
 // keepalive queues a lone Commit if the server has advanced past changes to other tables.
@@ -75,7 +79,8 @@ func (d *decoder) message(m pglogrepl.Message) error {
 	return nil
 }
 
-// relation takes in a table's columns as they were at this point of the log.
+// relation takes in a table's columns as they were at this point of the log. If a column was missing
+// then or had another type, rows are read from the table.
 func (d *decoder) relation(m *pglogrepl.RelationMessage) error {
 	index := slices.IndexFunc(d.tables, func(t *table) bool { return t != nil && t.codec.Table.OID == m.RelationID })
 	if index < 0 {
@@ -84,13 +89,18 @@ func (d *decoder) relation(m *pglogrepl.RelationMessage) error {
 	t, r := d.tables[index], &relation{index: index}
 	for i, want := range t.codec.Columns {
 		at := slices.IndexFunc(m.Columns, func(c *pglogrepl.RelationMessageColumn) bool { return c.Name == want.Name })
-		switch {
-		case at < 0 && want.Generated:
-		case at < 0 || m.Columns[at].DataType != want.Type.OID || m.Columns[at].TypeModifier != want.Type.Modifier:
-			return positionLost("the log has changes to %s from a time when column %s was missing or had another type", t, want.Name)
-		case m.Columns[at].Flags&identityColumn == 0 && slices.Contains(t.codec.Key, i) && t.codec.Table.Kind != 'p':
+		switch key := slices.Contains(t.codec.Key, i); {
+		case at < 0 && key:
+			return positionLost("the log has changes to %s from a time when key column %s was missing", t, want.Name)
+		case at < 0:
+		case key && m.Columns[at].Flags&identityColumn == 0 && t.codec.Table.Kind != 'p':
 			// The flags of a partitioned table say nothing: its partitions have their own identities.
 			return positionLost("the log has changes to %s from a time when its replica identity lacked column %s", t, want.Name)
+		case m.Columns[at].DataType == want.Type.OID && m.Columns[at].TypeModifier == want.Type.Modifier:
+		case key:
+			r.retyped = true
+		default:
+			at = -1
 		}
 		r.from = append(r.from, at)
 	}
@@ -132,7 +142,7 @@ func (d *decoder) change(id uint32, before, after *pglogrepl.TupleData) {
 // columns returns the text forms of the mapped columns, and whether the log has all of them. An
 // unchanged large value is taken from the old tuple, if that has it.
 func (r *relation) columns(tuple, before *pglogrepl.TupleData) (columns [][]byte, complete bool) {
-	columns, complete = make([][]byte, len(r.from)), true
+	columns, complete = make([][]byte, len(r.from)), !r.retyped
 	for i, at := range r.from {
 		switch {
 		case at < 0:
@@ -152,7 +162,7 @@ func (d *decoder) enqueue(r *relation, op source.Op, row source.Row, incomplete 
 	// The commit record starts at FinalLSN, which can be where the previous one ends.
 	d.queue = append(d.queue, queuedEvent{source.Event{Op: op, Table: r.index, Row: row, At: source.Position(d.begin.FinalLSN) + 1}, incomplete})
 	d.queuedBytes += len(row.Key) + len(row.Value)
-	if queried := incomplete || d.tables[r.index].Load == loadOnMiss; queried && !slices.Contains(d.awaited, d.begin.Xid) {
+	if queried := incomplete || d.paged[r.index] || d.tables[r.index].Load == loadOnMiss; queried && !slices.Contains(d.awaited, d.begin.Xid) {
 		d.awaited = append(d.awaited, d.begin.Xid)
 	}
 }

@@ -14,9 +14,11 @@
 //
 // # Changes that the log does not show
 //
-// PostgreSQL replicates no DDL, so the catalog is polled. If a mapped column is dropped or has
-// another type, following fails until that is resolved. If rows may have changed without a log
-// record, as when a partition is detached, the position counts as lost and the grid loads again.
+// PostgreSQL replicates no DDL, so the catalog is polled, and every query checks that the columns
+// are still those that were described. If entries may differ from their rows without a log record, as
+// when a column is added or a partition detached, the table is stale: the grid reads it again in
+// pages, while following goes on. Following fails if a listed column is renamed or gets a type that
+// does not hold the old one, until that is resolved.
 //
 // Positions, retries, dead letters and the comparison of a table with its space belong to the grid.
 package postgres

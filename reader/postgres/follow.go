@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -55,39 +54,36 @@ func (db *database) Follow(ctx context.Context, from source.Position, state []by
 	if err := json.Unmarshal(state, &f.loaded); err != nil || len(f.loaded.Tables) != len(db.config.Tables) {
 		return positionLost("the last load was of other tables")
 	}
-	err := f.run(ctx, from, confirmed)
+	for i := range f.loaded.Tables {
+		f.decoder.paged = append(f.decoder.paged, f.loaded.Tables[i].Stale)
+	}
+	var err error
+	if f.decoder.tables, err = db.prepareToFollow(ctx); err != nil {
+		return err
+	}
+	err = f.run(ctx, from, confirmed)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if errors.Is(err, source.ErrPositionLost) {
-		// A new load helps only if the tables still match the settings. Otherwise the reader waits.
-		if _, mismatch := f.describe(ctx); mismatch != nil {
-			return mismatch
-		}
+	if errors.Is(f.checkStamps(ctx), source.ErrTablesChanged) {
+		return source.ErrTablesChanged // which explains a query that has failed
 	}
 	return err
 }
 
 func (f *follower) run(ctx context.Context, from source.Position, confirmed func() source.Position) (err error) {
-	if err := f.db.protectApplication(ctx); err != nil {
-		return err
-	}
-	if f.decoder.tables, err = f.describe(ctx); err != nil {
-		return err
-	}
 	if f.stream, err = f.db.connectReplication(ctx); err != nil {
 		return err
 	}
 	defer disconnect(f.stream)
-	layouts, err := f.start(ctx, from)
-	if err != nil {
+	if err := f.start(ctx, from); err != nil {
 		return err
 	}
 	group, running := errgroup.WithContext(ctx)
 	defer context.AfterFunc(running, func() { f.stream.Conn().Close() })()
 	group.Go(func() error { return f.receive(running) })
 	group.Go(func() error { return f.confirm(running, confirmed) })
-	group.Go(func() error { return f.watchCatalog(running, layouts) })
+	group.Go(func() error { return f.watchCatalog(running) })
 	return group.Wait()
 }
 
@@ -101,72 +97,85 @@ func (db *database) protectApplication(ctx context.Context) error {
 	return db.checkNotSynchronous(ctx)
 }
 
-// describe returns the followed tables, or what keeps them from being followed.
-func (f *follower) describe(ctx context.Context) ([]*table, error) {
+// prepareToFollow returns the followed tables, or what keeps them from being followed.
+func (db *database) prepareToFollow(ctx context.Context) ([]*table, error) {
+	if err := db.protectApplication(ctx); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	tables, err := f.db.describeTables(ctx, f.db.pool, (*tableConfig).followed)
+	tables, err := db.describeTables(ctx, db.pool, describeCurrent, (*tableConfig).followed)
 	if err != nil {
 		return nil, err
 	}
-	return tables, f.db.checkPublication(ctx, tables)
+	return tables, db.checkPublication(ctx, tables)
 }
 
 // start begins streaming, if the server still has every change after from.
-func (f *follower) start(ctx context.Context, from source.Position) ([]tableLayout, error) {
+func (f *follower) start(ctx context.Context, from source.Position) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	switch system, err := pglogrepl.IdentifySystem(ctx, f.stream); {
 	case err != nil:
-		return nil, fmt.Errorf("identify the server: %w", err)
+		return fmt.Errorf("identify the server: %w", err)
 	case system.SystemID != f.loaded.System:
-		return nil, positionLost("the server is not the one that was loaded")
+		return positionLost("the server is not the one that was loaded")
 	case system.Timeline != f.loaded.Timeline || source.Position(system.XLogPos) < from:
-		return nil, positionLost("the server has failed over or was restored")
+		return positionLost("the server has failed over or was restored")
 	}
 	if err := f.db.checkSlotHas(ctx, from); err != nil {
-		return nil, err
+		return err
 	}
-	layouts, err := f.checkLayouts(ctx)
-	if err != nil {
-		return nil, err
+	if err := f.checkLayouts(ctx); err != nil {
+		return err
 	}
 	if err := f.db.releaseSlot(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	options := []string{"proto_version '1'", "publication_names '" + strings.ReplaceAll(quote(f.db.publication()), "'", "''") + "'"}
 	if err := pglogrepl.StartReplication(ctx, f.stream, f.db.slot, pglogrepl.LSN(from), pglogrepl.StartReplicationOptions{PluginArgs: options}); err != nil {
-		return nil, fmt.Errorf("start replication from slot %s: %w", f.db.slot, err)
+		return fmt.Errorf("start replication from slot %s: %w", f.db.slot, err)
 	}
 	// Only now that the slot is held can no other session advance or replace it.
-	return layouts, f.db.checkSlotHas(ctx, from)
+	return f.db.checkSlotHas(ctx, from)
 }
 
-// checkLayouts returns the current layouts, if the tables have changed only through the stream.
-func (f *follower) checkLayouts(ctx context.Context) ([]tableLayout, error) {
+// checkLayouts fails unless the tables have changed only through the stream.
+func (f *follower) checkLayouts(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+	if err := f.checkStamps(ctx); err != nil {
+		return err
+	}
 	layouts, err := f.db.readLayouts(ctx, f.db.pool, f.decoder.tables)
-	for i, now := range layouts {
-		if t := f.decoder.tables[i]; t != nil && err == nil {
-			err = now.continues(f.loaded.Tables[i], t)
+	for i := range layouts {
+		if t := f.decoder.tables[i]; t != nil && !layouts[i].continues(&f.loaded.Tables[i], t) {
+			return source.ErrTablesChanged
 		}
 	}
-	return layouts, err
+	return err
+}
+
+// checkStamps fails with source.ErrTablesChanged if the decoder's columns are out of date.
+func (f *follower) checkStamps(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	stamps, err := readStamps(ctx, f.db.pool, f.db.config.Tables...)
+	for i, stamp := range stamps {
+		if t := f.decoder.tables[i]; t != nil && t.stamp != stamp {
+			return source.ErrTablesChanged
+		}
+	}
+	return err
 }
 
 // watchCatalog polls for DDL, which the stream shows only with a table's next change, if at all.
-func (f *follower) watchCatalog(ctx context.Context, last []tableLayout) error {
+func (f *follower) watchCatalog(ctx context.Context) error {
 	return every(ctx, f.db.interval, func() error {
 		if err := f.db.protectApplication(ctx); err != nil {
 			return err
 		}
-		layouts, err := f.checkLayouts(ctx)
-		if err == nil && !slices.Equal(layouts, last) {
-			last = layouts
-			_, err = f.describe(ctx)
-		}
-		return err
+		return f.checkLayouts(ctx)
 	})
 }
 

@@ -48,11 +48,8 @@ func TestLoadThenFollow(t *testing.T) {
 	m.expect("BEGIN; DELETE FROM a; ROLLBACK", "")
 	m.stop()
 	f.exec("TRUNCATE b; INSERT INTO b VALUES ('', 0)", "VACUUM FULL a")
-	m.follow().expect("ALTER TABLE a ADD extra int DEFAULT 7; INSERT INTO a VALUES (4, 'four')", "truncate 1/, put 1/:0, put 0/4")
-	if m.rows["0/4"] != `{"v":"four","id":4}` {
-		t.Errorf("an added column is not ignored: %s", m.rows["0/4"])
-	}
-	m.expect("ALTER TABLE a DROP extra; INSERT INTO a VALUES (5, repeat('x', 1100000))", "put 0/5")
+	m.follow().expect("INSERT INTO a VALUES (4, 'four')", "truncate 1/, put 1/:0, put 0/4")
+	m.expect("INSERT INTO a VALUES (5, repeat('x', 1100000))", "put 0/5")
 	if !strings.HasPrefix(m.rows["0/5"], "error: ") {
 		t.Errorf("a row over the limit is %.40s", m.rows["0/5"])
 	}
@@ -189,46 +186,16 @@ func TestPartitionedTable(t *testing.T) {
 	m.expect("UPDATE high SET id = 13 WHERE id = 11", "delete 0/11, put 0/13")
 	for _, ddl := range []string{"TRUNCATE high", "ALTER TABLE a DETACH PARTITION low", "ALTER TABLE a ATTACH PARTITION low DEFAULT"} {
 		f.exec(ddl)
-		f.wantError(m.end(), source.ErrPositionLost.Error(), "a partition of table a")
-		m = f.load(m.db).follow()
+		if f.wantError(m.end(), source.ErrTablesChanged.Error()); !m.migrate() {
+			t.Errorf("the table is not stale after %s", ddl)
+		}
+		m.requireEqual()
 	}
 	m.catchUp()
 	f.exec("ALTER TABLE high REPLICA IDENTITY NOTHING")
 	m.stop()
 	_, _, err := m.db.Check(t.Context())
 	f.wantError(err, "ALTER TABLE high REPLICA IDENTITY DEFAULT")
-}
-
-// DDL never leaves wrong entries: following waits while the settings do not match the table, and asks
-// for a new load if rows may have changed outside the stream.
-func TestSchemaChanges(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, "CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1, 1)")
-	db := f.add("tables: [{table: a}]")
-	for _, c := range []struct{ ddl, waits, repair, lost string }{
-		{"ALTER TABLE a DROP v", "has no column v", "ALTER TABLE a ADD v int", "replaced or rewritten"},
-		{"ALTER TABLE a ALTER v TYPE bigint; UPDATE a SET v = 2", "has the type bigint", "ALTER TABLE a ALTER v TYPE int", "replaced or rewritten"},
-		{"ALTER TABLE a RENAME v TO w; UPDATE a SET w = 3", "has no column v", "ALTER TABLE a RENAME w TO v", "column v was missing"},
-		{"DROP TABLE a", "does not exist", "CREATE TABLE a (id int PRIMARY KEY, v int)", "was replaced"},
-		{ddl: "ALTER TABLE a ALTER v TYPE int USING v + 1", lost: "replaced or rewritten"},
-		{ddl: "ALTER PUBLICATION " + db.slot + " DROP TABLE a", lost: "publication"},
-	} {
-		m := f.load(db).follow()
-		m.catchUp()
-		f.exec(c.ddl)
-		if c.waits != "" {
-			// The catalog is read with several queries, so the first failure may describe a table that the DDL
-			// was just changing. The retry has the lasting reason.
-			first := m.end()
-			err := m.follow().end()
-			if f.wantError(err, c.waits); errors.Is(errors.Join(first, err), source.ErrPositionLost) {
-				t.Errorf("%s: a new load would not help: %v, then %v", c.ddl, first, err)
-			}
-			f.exec(c.repair)
-			m.follow()
-		}
-		f.wantError(m.end(), source.ErrPositionLost.Error(), c.lost)
-	}
 }
 
 // Following resumes after a crash of the server, but not on a server that was restored or replaced.

@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -36,6 +38,14 @@ type tableLayout struct {
 	Numbers     string `json:"numbers"`
 	Columns     string `json:"columns"`
 	Publication string `json:"publication"`
+	// Settings changes with the settings that select rows and columns, and Types with the name of a mapped
+	// column or the way in which it is converted. Both are empty in the state of version 0.5.0.
+	Settings string `json:"settings,omitempty"`
+	Types    string `json:"types,omitempty"`
+	// Listed has the attnum of each column that the settings list, to tell a renamed one from a dropped one.
+	Listed []int `json:"listed,omitempty"`
+	// Stale is set until the grid has read the table again.
+	Stale bool `json:"stale,omitempty"`
 }
 
 // readLayouts returns the layout of each followed table.
@@ -51,7 +61,9 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 		}
 		rows, err := q.Query(ctx, layoutQuery, t.codec.Table.OID, t.codec.Table.SQL(), columns, db.publication())
 		if err == nil {
-			layouts[i], err = pgx.CollectOneRow(rows, pgx.RowToStructByPos[tableLayout])
+			l := &layouts[i]
+			*l = t.layoutOfSettings(&db.config.Tables[i])
+			_, err = pgx.ForEachRow(rows, []any{&l.OID, &l.Files, &l.Numbers, &l.Columns, &l.Publication}, func() error { return nil })
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the catalog for %s: %w", t, err)
@@ -60,19 +72,30 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 	return layouts, nil
 }
 
-// continues fails with source.ErrPositionLost if rows of t may have changed outside the stream since
-// the load. New files alone are harmless for a plain table: VACUUM FULL keeps the rows, and TRUNCATE
-// is in the stream. The truncation of a single partition is not.
-func (now tableLayout) continues(loaded tableLayout, t *table) error {
-	switch {
-	case now.OID != loaded.OID:
-		return positionLost("%s was replaced", t)
-	case now.Publication != loaded.Publication:
-		return positionLost("the publication of %s was changed or dropped", t)
-	case now.Numbers != loaded.Numbers, now.Columns != loaded.Columns && now.Files != loaded.Files:
-		return positionLost("a column of %s was replaced or rewritten", t)
-	case now.Files != loaded.Files && t.codec.Table.Kind == 'p':
-		return positionLost("a partition of %s was added, removed, truncated or rewritten", t)
+// layoutOfSettings returns the part of a layout that needs no query. c holds the settings as they are stored.
+func (t *table) layoutOfSettings(c *tableConfig) tableLayout {
+	settings, types := append([]string{c.Space, c.Where}, c.Key...), []string{}
+	var listed []int
+	for _, column := range c.Columns {
+		settings, listed = append(settings, column.Name), append(listed, t.numbers[column.Name])
 	}
-	return nil
+	for _, column := range t.codec.Columns {
+		types = append(types, column.Name, column.Type.Cast, column.Type.Field("").Type.String())
+	}
+	return tableLayout{Settings: fingerprint(settings), Types: fingerprint(types), Listed: listed}
+}
+
+func fingerprint(texts []string) string {
+	const keptBytes = 8
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", texts))
+	return hex.EncodeToString(sum[:keptBytes])
+}
+
+// continues reports whether the entries of t have changed only through the stream since an earlier
+// layout. New files alone are harmless for a plain table: VACUUM FULL keeps the rows, and TRUNCATE
+// is in the stream. The truncation of a single partition is not.
+func (l *tableLayout) continues(earlier *tableLayout, t *table) bool {
+	same := l.OID == earlier.OID && l.Publication == earlier.Publication && l.Numbers == earlier.Numbers &&
+		l.Settings == earlier.Settings && l.Types == earlier.Types
+	return same && (l.Files == earlier.Files || l.Columns == earlier.Columns && t.codec.Table.Kind != 'p')
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -13,22 +12,15 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
-// describeInterval is how long Lookup uses a table's description before it reads the catalog again.
-const describeInterval = 5 * time.Second
-
 // Lookup implements source.Source.
-func (db *database) Lookup(ctx context.Context, table int, keys [][]byte) ([]source.Row, error) {
+func (db *database) Lookup(ctx context.Context, index int, keys [][]byte) (rows []source.Row, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	t := db.described[table].Load()
-	if t == nil || time.Since(t.describedAt) > describeInterval {
-		var err error
-		if t, err = describeTable(ctx, db.pool, &db.config.Tables[table]); err != nil {
-			return nil, err
-		}
-		db.described[table].Store(t)
-	}
-	return db.readRows(ctx, t, keys)
+	err = db.withTable(ctx, index, func(t *table) (err error) {
+		rows, err = db.readRows(ctx, t, keys)
+		return err
+	})
+	return rows, err
 }
 
 // readRows returns the rows with the given keys that belong in the space.
@@ -96,23 +88,31 @@ func (db *database) validKeys(ctx context.Context, t *table, keys [][][]byte) ([
 	return slices.Concat(left, right), err
 }
 
-// queryKeys runs a query with the parameters of selectKeys, and calls fn with the text forms of each
-// row. The settings and the query are pipelined in one transaction, which also suits a pooler.
+// queryKeys runs a query with the parameters of selectKeys.
 func (db *database) queryKeys(ctx context.Context, t *table, query string, keys [][][]byte, fn func([][]byte)) error {
 	if len(keys) == 0 {
 		return nil
 	}
+	arrays := make([][]string, len(t.codec.Key))
+	for n, i := range t.codec.Key {
+		for _, key := range keys {
+			arrays[n] = append(arrays[n], string(key[i]))
+		}
+	}
+	return db.query(ctx, t, query, arrays, fn)
+}
+
+// query runs a query whose parameters are text arrays, and calls fn with the text forms of each row.
+// It then fails with source.ErrTablesChanged if t is out of date. The settings, the query and that check
+// are pipelined in one transaction, which also suits a pooler.
+func (db *database) query(ctx context.Context, t *table, query string, arrays [][]string, fn func([][]byte)) error {
 	conn, err := db.pool.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Release()
 	var params [][]byte
-	for _, i := range t.codec.Key {
-		texts := make([]string, len(keys))
-		for n, key := range keys {
-			texts[n] = string(key[i])
-		}
+	for _, texts := range slices.Concat(arrays, [][]string{{t.quoted}}) {
 		array, err := conn.Conn().TypeMap().Encode(pgtype.TextArrayOID, pgtype.BinaryFormatCode, texts, nil)
 		if err != nil {
 			return err
@@ -120,16 +120,20 @@ func (db *database) queryKeys(ctx context.Context, t *table, query string, keys 
 		params = append(params, array)
 	}
 	var batch pgconn.Batch
+	binary := []int16{pgtype.BinaryFormatCode}
 	batch.ExecParams(beginReading(conn.Conn().PgConn()), nil, nil, nil, nil)
-	batch.ExecParams(query, params, nil, []int16{pgtype.BinaryFormatCode}, nil)
+	batch.ExecParams(query, params[:len(arrays)], nil, binary, nil)
+	batch.ExecParams(stampQuery, params[len(arrays):], nil, binary, nil)
+	var stamp string
+	receivers := []func([][]byte){func([][]byte) {}, fn, func(row [][]byte) { stamp = string(row[0]) }}
 	results := conn.Conn().PgConn().ExecBatch(ctx, &batch)
-	for first := true; results.NextResult(); first = false {
-		result := results.ResultReader()
-		for result.NextRow() {
-			if !first {
-				fn(result.Values())
-			}
+	for i := 0; results.NextResult(); i++ {
+		for result := results.ResultReader(); result.NextRow(); {
+			receivers[i](result.Values())
 		}
 	}
-	return results.Close()
+	if err := results.Close(); err != nil || stamp == t.stamp {
+		return err
+	}
+	return source.ErrTablesChanged
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -165,6 +166,47 @@ func show(row *source.Row) string {
 		return fmt.Sprintf("%x", row.Value)
 	}
 	return string(text)
+}
+
+// migrate does what the grid does after source.ErrTablesChanged, and returns whether a table was stale.
+// It leaves the mirror following.
+func (m *mirror) migrate() (stale bool) {
+	m.Helper()
+	for again := true; again; {
+		migration, err := m.db.Migrate(m.Context(), m.state, make([]bool, len(m.db.config.Tables)))
+		m.must(err)
+		m.state, stale, again = migration.Begun, slices.Contains(migration.Stale, true), false
+		m.follow().catchUp()
+		for i := range migration.Stale {
+			again = again || migration.Stale[i] && !m.readPages(i)
+		}
+		if again {
+			m.end()
+		} else {
+			m.state = migration.Done
+		}
+	}
+	return stale
+}
+
+// readPages replaces the rows of a table, unless it has changed meanwhile.
+func (m *mirror) readPages(table int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.rows, func(id, _ string) bool { return strings.HasPrefix(id, fmt.Sprintf("%d/", table)) })
+	for after := [][]byte(nil); ; {
+		rows, next, err := m.db.Page(m.Context(), table, after)
+		if errors.Is(err, source.ErrTablesChanged) {
+			return false
+		}
+		m.must(err)
+		for i := range rows {
+			m.rows[fmt.Sprintf("%d/%s", table, rows[i].Key)] = show(&rows[i])
+		}
+		if after = next; next == nil {
+			return true
+		}
+	}
 }
 
 // follow starts following from the mirror's position.

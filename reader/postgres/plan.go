@@ -13,8 +13,8 @@ import (
 // plannedPublication is the name that a plan suggests if the role cannot create a publication.
 const plannedPublication = "spacegrid"
 
-// Plan returns a reader's settings for tables of the database at dsn, as YAML with keys, types and
-// indexes. Its comments give the rights that the reader needs, and what is still missing. from is
+// Plan returns a reader's settings for tables of the database at dsn, as YAML with keys and indexes.
+// Its comments give triggers, cascades, the rights that the reader needs, and what is still missing. from is
 // where members will find the connection string: env:NAME or file:path. Plan reads only the catalog.
 // It fails for tables that do not exist or have no key, and names all of them.
 func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
@@ -63,12 +63,18 @@ func (db *database) plan(ctx context.Context) (string, error) {
 				notes = append(notes, fmt.Sprintf("Column %s of %s is left out: the type %s has no mapping.", column.Name, described, column.Type.Name))
 			}
 		}
+		if len(c.Columns) == len(described.Columns) {
+			c.Columns = nil // so that columns added later are mapped too
+		}
 		t, err := describeTable(ctx, db.pool, c)
 		if t == nil {
 			fatal.add(err)
 			continue
 		}
 		missing.add(err)
+		effects, err := db.notesOn(ctx, t)
+		notes = append(notes, effects...)
+		fatal.add(err)
 		rights, err := db.rightsOn(ctx, t)
 		fatal.add(err)
 		*c, tables, canPublish = t.resolved(), append(tables, t), canPublish && rights.owns

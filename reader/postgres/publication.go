@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // generatedVersion is the first release that refuses updates of a published table unless the generated
@@ -13,6 +17,13 @@ import (
 const generatedVersion = 180000
 
 const publishGenerated = "publish_generated_columns = stored"
+
+const (
+	// publishLockWait is the longest that adding a table to the publication delays its writers, and
+	// publishPause the time until the next try.
+	publishLockWait = "200ms"
+	publishPause    = 2 * time.Second
+)
 
 // publishedQuery reports whether publication $1 has every change to table $2.$3, with the columns $4.
 // Row filters and column lists are read through jsonb, because they do not exist before version 15.
@@ -39,6 +50,11 @@ SELECT root::regclass::text, bool_or(NOT identified OR 'v' = ANY (generated)) FR
 WHERE NOT identified OR 'v' = ANY (generated)
 	OR 's' = ANY (generated) AND (SELECT to_jsonb(p)->>'pubgencols' = 'n' FROM pg_publication p WHERE pubname = $1)
 GROUP BY root ORDER BY 1`
+
+// othersQuery lists the tables of publication $1 that are not in $2, for a statement.
+const othersQuery = `
+SELECT coalesce(string_agg(prrelid::regclass::text, ', '), '') FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid
+WHERE pubname = $1 AND prrelid <> ALL ($2::oid[])`
 
 // hazard is a row of hazardQuery.
 type hazard struct {
@@ -147,6 +163,64 @@ func (db *database) removeHazards(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// unpublishOthers takes the tables that are no longer followed out of the reader's own publication.
+func (db *database) unpublishOthers(ctx context.Context, layouts []tableLayout) error {
+	if db.config.Publication != "" {
+		return nil
+	}
+	var kept []uint32
+	for i := range layouts {
+		kept = append(kept, layouts[i].OID)
+	}
+	var others string
+	if err := db.pool.QueryRow(ctx, othersQuery, db.slot, kept).Scan(&others); err != nil || others == "" {
+		return err
+	}
+	return db.alterPublication(ctx, "DROP TABLE "+others)
+}
+
+// publishMissing adds the followed tables that the reader's own publication lacks, and then fails with
+// source.ErrTablesChanged. It waits for as long as their writers do not let it in.
+func (db *database) publishMissing(ctx context.Context) error {
+	if db.config.Publication != "" {
+		return nil
+	}
+	tables, err := db.prepareToFollow(ctx)
+	if err != nil {
+		return err
+	}
+	var result error
+	for _, t := range tables {
+		if t == nil {
+			continue
+		}
+		published, err := db.published(ctx, t)
+		if err == nil && !published {
+			result, err = source.ErrTablesChanged, db.publish(ctx, t)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return result
+}
+
+// publish adds a table at a moment without open writers. Releases before May 2025 otherwise keep
+// treating it as unpublished after such a writer has committed. The lock delays writes, so it is tried
+// only once the earlier writers are gone, and only briefly.
+func (db *database) publish(ctx context.Context, t *table) error {
+	for {
+		if err := db.awaitWriters(ctx, t); err != nil {
+			return err
+		}
+		name := t.codec.Table.SQL()
+		err := db.alterPublication(ctx, fmt.Sprintf("ADD TABLE %s; SET LOCAL lock_timeout = '%s'; LOCK TABLE %[1]s IN SHARE MODE", name, publishLockWait))
+		if sqlState(err) != lockNotAvailable || !backoff.Pause(ctx, publishPause) {
+			return err
+		}
+	}
 }
 
 func (db *database) alterPublication(ctx context.Context, change string) error {

@@ -15,7 +15,10 @@ import (
 // SQLSTATEs and their classes.
 const (
 	dataException         = "22"
+	integrityViolation    = "23"
+	invalidStatement      = "42" // which includes a missing table or column
 	insufficientPrivilege = "42501"
+	lockNotAvailable      = "55P03"
 )
 
 const (
@@ -100,9 +103,6 @@ func (db *database) releaseSlot(ctx context.Context) error {
 
 // Remove implements source.Source. A publication that the settings name stays.
 func (db *database) Remove(ctx context.Context) error {
-	if !db.config.follows() {
-		return nil
-	}
 	if err := db.releaseSlot(ctx); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (db *database) Snapshot(ctx context.Context, restart bool) (source.Snapshot
 // beginAtNewSlot replaces the publication and the slot, and begins in the slot's snapshot.
 func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 	// The tables are checked first: publishing one without a replica identity makes its updates fail.
-	tables, err := db.describeTables(ctx, s.conn, anyTable)
+	tables, err := db.describeTables(ctx, s.conn, describeCurrent, anyTable)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (s *snapshot) begin(ctx context.Context, db *database, exported string) (er
 	if _, err := s.conn.Exec(ctx, sql+limitLockWait+beginReading(s.conn.PgConn())); err != nil {
 		return fmt.Errorf("begin a snapshot: %w", err)
 	}
-	if s.tables, err = db.describeTables(ctx, s.conn, anyTable); err != nil {
+	if s.tables, err = db.describeTables(ctx, s.conn, describeCurrent, anyTable); err != nil {
 		return err
 	}
 	for _, t := range s.tables {

@@ -46,10 +46,17 @@ func Kind(loadDSN func(from string) (string, error)) source.Kind {
 			if err != nil {
 				return nil, err
 			}
+			var previous *config
+			if s.Previous != "" {
+				if previous, err = parseConfig(s.Previous); err != nil {
+					return nil, err
+				}
+			}
 			db, err := open(dsn, c, s)
 			if err != nil {
 				return nil, err
 			}
+			db.previous = previous
 			return db, nil
 		},
 	}
@@ -70,12 +77,14 @@ func listTables(text string) ([]source.Table, error) {
 // database implements source.Source. It keeps no progress, only connections and cached descriptions.
 type database struct {
 	config *config
-	slot   string // also the name of the publication, unless the settings give one
-	pool   *pgxpool.Pool
-	logger *slog.Logger
+	// previous is nil unless config is checked as an alteration.
+	previous *config
+	slot     string // also the name of the publication, unless the settings give one
+	pool     *pgxpool.Pool
+	logger   *slog.Logger
 	// interval is statusInterval, except in tests.
 	interval time.Duration
-	// described caches each table's description for Lookup.
+	// described caches each table's description until its columns change.
 	described []atomic.Pointer[table]
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -36,8 +35,12 @@ FROM tree JOIN pg_class c USING (oid) WHERE relkind <> 'p' ORDER BY 1`
 // table joins a table's settings with what the catalog said at one time. It is immutable.
 type table struct {
 	*tableConfig
-	codec       *pgtable.Codec
-	describedAt time.Time
+	codec *pgtable.Codec
+
+	// Only describeCurrent sets these.
+	stamp    string         // the result of stampQuery, from before the description
+	numbers  map[string]int // the attnum of every column
+	warnings []string       // about columns that are left out
 }
 
 // describeTable reads a table from the catalog, and lists what does not match its settings. The
@@ -47,6 +50,11 @@ func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*tab
 	if err != nil {
 		return nil, err
 	}
+	return newTable(ctx, q, described, c)
+}
+
+// newTable is describeTable for a table that has been read from the catalog.
+func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, c *tableConfig) (*table, error) {
 	var p problems
 	if described.Kind != 'r' && described.Kind != 'p' {
 		p.addf("%s is a view or a foreign table; a reader needs a table, but `spacegrid import --from` can copy it once", c.Table)
@@ -56,10 +64,10 @@ func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*tab
 	for _, want := range c.Columns {
 		switch got := described.Column(want.Name); {
 		case got == nil:
-			p.addf("%s has no column %s; restore the column, or add the reader again without it", described, want.Name)
+			p.addf("%s has no column %s; take it out of the reader's settings", described, want.Name)
 			continue
-		case want.Type != "" && want.Type != got.Type.Name:
-			p.addf("column %s of %s has the type %s, but the reader's settings say %s; restore the type, or add the reader again with the new one",
+		case want.Type != "" && !holdsAllOf(got.Type.Name, want.Type):
+			p.addf("column %s of %s has the type %s, but the reader's settings say %s; restore the type, or give the reader the new one (spacegrid reader alter)",
 				want.Name, described, got.Type.Name, want.Type)
 		}
 		options.Columns = append(options.Columns, want.Name)
@@ -68,7 +76,7 @@ func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*tab
 	if p.add(err); err != nil {
 		return nil, p.err()
 	}
-	t := &table{tableConfig: c, codec: codec, describedAt: time.Now()}
+	t := &table{tableConfig: c, codec: codec}
 	switch key := t.keyColumns(); {
 	case !described.Unique(key):
 		p.addf("%s has no unique index on its key (%s), so rows could overwrite each other; create one", described, strings.Join(key, ", "))
@@ -161,14 +169,17 @@ func (t *table) checkWritable(ctx context.Context, q pgtable.Querier) error {
 	return p.err()
 }
 
+// describer is describeTable or describeCurrent.
+type describer func(context.Context, pgtable.Querier, *tableConfig) (*table, error)
+
 // describeTables describes the tables for which use is true, and leaves the others nil.
-func (db *database) describeTables(ctx context.Context, q pgtable.Querier, use func(*tableConfig) bool) ([]*table, error) {
+func (db *database) describeTables(ctx context.Context, q pgtable.Querier, describe describer, use func(*tableConfig) bool) ([]*table, error) {
 	var p problems
 	tables := make([]*table, len(db.config.Tables))
 	for i := range tables {
 		if c := &db.config.Tables[i]; use(c) {
 			var err error
-			tables[i], err = describeTable(ctx, q, c)
+			tables[i], err = describe(ctx, q, c)
 			if _, unreachable := errors.AsType[*pgconn.ConnectError](err); unreachable {
 				return tables, err
 			}
@@ -212,12 +223,14 @@ func (t *table) convert(row *source.Row, columns [][]byte) {
 	}
 }
 
-// resolved returns the table's settings with the key, the types and the indexes filled in.
+// resolved returns the table's settings with the key, the indexes and the types of listed columns filled in.
 func (t *table) resolved() tableConfig {
 	c := *t.tableConfig
 	c.Key, c.Columns = t.keyColumns(), nil
 	for _, column := range t.codec.Columns {
-		c.Columns = append(c.Columns, columnConfig{column.Name, column.Type.Name})
+		if len(t.Columns) > 0 {
+			c.Columns = append(c.Columns, columnConfig{column.Name, column.Type.Name})
+		}
 	}
 	indexes := c.spaceIndexes()
 	if c.Indexes == nil {

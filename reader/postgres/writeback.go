@@ -23,7 +23,7 @@ type sinkColumn struct {
 	Name string `yaml:"name"`
 }
 
-// writeBack returns the sink for the tables that the grid owns. It writes only the mapped columns.
+// writeBack returns the sink for the tables that the grid owns. It lists columns only if the settings do.
 func writeBack(text string) (kind, settings string, err error) {
 	c, err := parseConfig(text)
 	if err != nil {

@@ -8,6 +8,7 @@ package source
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"log/slog"
 	"time"
@@ -20,11 +21,15 @@ import (
 // shows the error as the reason, so wrap it with one.
 var ErrPositionLost = errors.New("the database no longer has the changes after the reader's position")
 
+// ErrTablesChanged means that a table has been altered. The grid calls Migrate and follows again at
+// once, and does not show it as a failure.
+var ErrTablesChanged = errors.New("a table has been altered")
+
 // StateSpace is the space in which the grid keeps the positions and dead letters of readers.
 const StateSpace = "spacegrid.readers"
 
 // MaxStateBytes limits Snapshot.State.
-const MaxStateBytes = 64 << 10
+const MaxStateBytes = 512 << 10
 
 // Kind is a kind of source that a member's program knows.
 type Kind struct {
@@ -43,8 +48,14 @@ type Settings struct {
 	// them, so that a grid that starts without its data finds and replaces it.
 	Cluster, Name string
 	Config        string
-	Logger        *slog.Logger
+	// Previous holds the stored settings of a reader that is to be altered. Check then also refuses
+	// what cannot change.
+	Previous string
+	Logger   *slog.Logger
 }
+
+// Digest identifies a reader's settings as they were given, before a source resolved them.
+func Digest(config string) string { return hex.EncodeToString(space.Fingerprint([]byte(config))) }
 
 // Owner says which side may change the rows of a table.
 type Owner string
@@ -74,6 +85,44 @@ type Description struct {
 	Indexes []space.Index
 	// Rows and Bytes estimate what a scan returns: the rows, and the sum of their keys and values.
 	Rows, Bytes int64
+	// Notes name what the database does to the table's rows by itself, such as triggers.
+	Notes []string
+}
+
+// Layout is the columns that a table has now.
+type Layout struct {
+	Columns []Column // nil if the table cannot be read
+	// Fields declares the mapped columns, as in a Description.
+	Fields []space.Field
+	// Warnings say what keeps the table, or one of its columns, from being mapped.
+	Warnings []string
+}
+
+// Column is a column of a table.
+type Column struct {
+	Name   string
+	Number int  // stays the same when the column is renamed
+	Mapped bool // entries have it as a field
+}
+
+// Migration says how following continues after tables or settings have changed.
+type Migration struct {
+	// Stale reports for each table whether its entries may differ from its rows in ways that the log does
+	// not show. The grid then reads it by Page, while it follows.
+	Stale []bool
+	// Begun replaces the state before following, and Done replaces that once the stale tables have been read.
+	Begun, Done []byte
+}
+
+// Pair is the values of an entry and of its row.
+type Pair struct{ Entry, Row []byte }
+
+// Differences is the result of comparing pairs.
+type Differences struct {
+	// Fields names, for each pair, the entry's fields that differ from their columns.
+	Fields [][]string
+	// Skipped names the columns that differ in some pair, but that the database computes.
+	Skipped []string
 }
 
 // Position is a place in the database's log, in bytes. Later places are greater. 0 is none.
@@ -132,12 +181,27 @@ type Source interface {
 	// needs, replacing what an earlier call created, so that Follow can start at the snapshot's
 	// position. Without restart it changes nothing in the database.
 	Snapshot(ctx context.Context, restart bool) (Snapshot, error)
+	// Layouts returns the layout of each table. It is called about once a second.
+	Layouts(ctx context.Context) ([]Layout, error)
+	// Migrate compares the followed tables and their settings with the state that Follow was last given.
+	// The tables marked in stale count as stale in any case. It fails as Follow does.
+	Migrate(ctx context.Context, state []byte, stale []bool) (Migration, error)
+	// Page returns the current rows of a stale table that come after a cursor, and the next cursor. The
+	// cursor is nil at both ends. The rows are the caller's, and are at least as new as every event
+	// that Follow has delivered before the call. It holds no lock between calls, and may fail with
+	// ErrTablesChanged. The first page may wait for the database's open transactions.
+	// A table with OnMiss has one empty page, after which the same holds for Lookup.
+	Page(ctx context.Context, table int, after [][]byte) (rows []Row, next [][]byte, err error)
+	// Compare compares entries of a table with OwnerGrid with their rows, by the types of the columns.
+	// Columns that an entry lacks are not compared.
+	Compare(ctx context.Context, table int, pairs []Pair) (Differences, error)
 	// Follow calls fn for the transactions after from, in commit order, for the tables with
 	// OwnerDatabase, including those that load on a miss. It returns when ctx ends or something
 	// fails, with ErrPositionLost if it would have to skip changes. The event is valid only during
 	// the call. fn may block for long; the source keeps its connection alive meanwhile.
 	//
-	// state is the State of the snapshot that was loaded. After any other error the grid shows it,
+	// state is the State of the snapshot that was loaded, or Migration.Begun. Follow fails with
+	// ErrTablesChanged when the tables differ from it. After any other error the grid shows it,
 	// and calls Follow again with backoff. The reader as a whole waits meanwhile.
 	//
 	// The source calls confirmed about once a second, from any goroutine, and lets the database
