@@ -167,7 +167,8 @@ func (g *Grid) CreateSpace(ctx context.Context, def space.Definition) (space.Def
 	return g.handle.CreateSpace(ctx, def)
 }
 
-// DropSpace removes a space with all its entries.
+// DropSpace removes a space with all its entries. Writes that a sink lacks may then never reach it:
+// [Grid.CheckDelivered] tells whether there are any.
 func (g *Grid) DropSpace(ctx context.Context, name string) error {
 	def, err := g.Describe(ctx, name)
 	if err != nil {

@@ -3,7 +3,6 @@ package grid
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -50,22 +50,70 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 	if err := cmp.Or(g.needLevel(ctx, space.LevelOrigins, "a reader"), g.router.Agree(ctx)); err != nil {
 		return err
 	}
-	add := &cluster.AddReader{Name: name, Kind: kind, Digest: hex.EncodeToString(space.Fingerprint([]byte(config)))}
+	add := &cluster.AddReader{Name: name, Kind: kind, Digest: source.Digest(config)}
 	if g.knownReader(name) == nil { // otherwise the control group compares the digests
-		var checked readers.Checked
-		if err := g.askAboutReader(ctx, &readers.Request{Do: readers.DoCheck, Reader: name, Kind: kind, Config: config}, &checked); err != nil {
+		if _, err := g.checkReader(ctx, add, config); err != nil {
 			return err
-		}
-		add.Config, add.SinkKind, add.SinkConfig = checked.Config, checked.SinkKind, checked.SinkConfig
-		for _, b := range checked.Spaces {
-			def, err := space.DecodeDefinition(b)
-			if err != nil {
-				return err
-			}
-			add.Spaces = append(add.Spaces, def)
 		}
 	}
 	_, err := g.router.Control(ctx, add)
+	return handle.AsRefusal(err)
+}
+
+// CheckReader makes the checks of AddReader, or of AlterReader if the reader exists, and changes nothing.
+// It blocks until the database has answered. The notes name what the database does by itself to the rows
+// of tables that the grid owns, such as triggers and cascades.
+func (g *Grid) CheckReader(ctx context.Context, name, kind, config string) (notes []string, err error) {
+	if err := g.needLevel(ctx, space.LevelOrigins, "a reader"); err != nil {
+		return nil, err
+	}
+	checked, err := g.checkReader(ctx, &cluster.AddReader{Name: name, Kind: kind}, config)
+	return checked.Notes, err
+}
+
+// checkReader has a member check the settings of a reader, and completes its definition from the answer.
+func (g *Grid) checkReader(ctx context.Context, def *cluster.AddReader, config string) (checked readers.Checked, err error) {
+	if err := g.askAboutReader(ctx, &readers.Request{Do: readers.DoCheck, Reader: def.Name, Kind: def.Kind, Config: config}, &checked); err != nil {
+		return checked, err
+	}
+	def.Config, def.SinkKind, def.SinkConfig = checked.Config, checked.SinkKind, checked.SinkConfig
+	for _, b := range checked.Spaces {
+		d, err := space.DecodeDefinition(b)
+		if err != nil {
+			return checked, err
+		}
+		def.Spaces = append(def.Spaces, d)
+	}
+	return checked, nil
+}
+
+// AlterReader replaces the settings of a reader. Tables are matched by their spaces. A new one is loaded
+// as by AddReader. One that is left out keeps its entries, in an ordinary space. The others go on serving
+// while their changes take effect; WaitReader blocks until they have.
+//
+// It returns ErrNotFound if there is no such reader, and ErrInvalid if a check fails or a setting cannot
+// be altered. Before a table that the grid owns is left out, it fails as CheckDelivered does, unless
+// force is set. In all these cases nothing has changed. It needs space.LevelOrdered.
+func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool) error {
+	if err := cmp.Or(g.needLevel(ctx, space.LevelOrdered, "altering a reader"), g.router.Agree(ctx)); err != nil {
+		return err
+	}
+	r := g.knownReader(name)
+	if r == nil {
+		return readers.NoReader(name)
+	}
+	alter := &control.AlterReader{To: cluster.AddReader{Name: name, Kind: r.Kind, Digest: source.Digest(config)}}
+	checked, err := g.checkReader(ctx, &alter.To, config)
+	if err != nil {
+		return err
+	}
+	if released := alter.Unwritten(g.router.State()); len(released) > 0 && !force {
+		if err := g.CheckDelivered(ctx, name, released...); err != nil {
+			return err
+		}
+	}
+	alter.Before = checked.Before
+	_, err = g.router.Control(ctx, alter)
 	return handle.AsRefusal(err)
 }
 
@@ -74,7 +122,7 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.readerStatuses(ctx, "") }
 
 // WaitReader blocks until a reader has loaded its tables, and has applied everything that the database
-// had committed before the call. It also waits while the reader is failing. If ctx ends first, the
+// had committed before the call, including changes of columns. It also waits while the reader is failing. If ctx ends first, the
 // error says what the reader is doing. It returns ErrNotFound if there is no such reader.
 func (g *Grid) WaitReader(ctx context.Context, name string) error {
 	var target, term uint64
@@ -116,9 +164,10 @@ func (g *Grid) VerifyReader(ctx context.Context, name string) ([]ReaderCompariso
 
 // RemoveReader stops a reader. Its spaces keep their entries and become ordinary spaces. It blocks until
 // the tables that the grid owns have all earlier writes, and the database has dropped what the reader
-// created there. If ctx ends first, the removal goes on by itself.
+// created there. If ctx ends first, the removal goes on by itself. While the reader's sink has dead letters,
+// it returns ErrConflict and changes nothing. Letters that arise during the removal hold it up.
 //
-// With force it waits for neither. Writes that the tables lack then never reach them, and a replication
+// With force it waits for nothing. Writes that the tables lack then never reach them, and a replication
 // slot stays in the database and retains its log. It returns ErrNotFound if there is no such reader.
 func (g *Grid) RemoveReader(ctx context.Context, name string, force bool) error {
 	if err := g.router.Agree(ctx); err != nil {
@@ -127,6 +176,12 @@ func (g *Grid) RemoveReader(ctx context.Context, name string, force bool) error 
 	r := g.knownReader(name)
 	if r == nil {
 		return readers.NoReader(name)
+	}
+	if r.Sink != 0 && !force {
+		// If the database is away, the host repeats this check when it returns.
+		if err := g.CheckDelivered(ctx, name); errors.Is(err, ErrConflict) {
+			return err
+		}
 	}
 	if _, err := g.router.Control(ctx, &cluster.RemoveReader{Number: r.Number, Finish: force}); err != nil {
 		return handle.AsRefusal(err)
@@ -172,7 +227,7 @@ func (g *Grid) readerStatuses(ctx context.Context, fresh string) ([]ReaderStatus
 	for i := range state.Members {
 		if state.Members[i].State != cluster.Lost {
 			asking.Go(func() {
-				errs[i] = g.askMember(ctx, state.Members[i].ID, &readers.Request{Do: readers.DoStatus, Reader: fresh}, &parts[i])
+				errs[i] = g.askMember(ctx, state.Members[i].ID, &readers.Request{Do: readers.DoStatus, Reader: fresh, Version: state.Version}, &parts[i])
 			})
 		}
 	}

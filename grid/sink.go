@@ -95,7 +95,8 @@ func (g *Grid) AlterSink(ctx context.Context, name string, a SinkAlteration) err
 	return handle.AsRefusal(err)
 }
 
-// RemoveSink stops feeding a sink. The data in the sink is left in place.
+// RemoveSink stops feeding a sink. The data in the sink is left in place. Writes that it lacks never
+// reach it: [Grid.CheckDelivered] tells whether there are any.
 func (g *Grid) RemoveSink(ctx context.Context, name string) error {
 	_, err := g.router.Control(ctx, &cluster.RemoveSink{Name: name})
 	return handle.AsRefusal(err)

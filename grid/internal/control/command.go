@@ -321,6 +321,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return &ReleaseHost{Connector: d.String(MaxConnectorBytes), Term: d.Uint(maxTerm)}
 	case kindAddReader:
 		return decodeAddReader(d)
+	case kindAlterReader:
+		return decodeAlterReader(d)
 	case kindRemoveReader:
 		return &RemoveReader{Number: d.Uint(codec.NoLimit), Finish: d.Bool()}
 	case kindAddSink:

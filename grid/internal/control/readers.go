@@ -21,6 +21,7 @@ const (
 const (
 	kindAddReader    commandKind = 95
 	kindRemoveReader commandKind = 96
+	kindAlterReader  commandKind = 97
 	fieldReaders     uint64      = 45
 )
 
@@ -88,30 +89,61 @@ func (c *AddReader) apply(d *draft) Reply {
 		return state
 	}
 	reader := Reader{Name: c.Name, Number: d.Version + 1, Kind: c.Kind, Config: c.Config, Digest: c.Digest}
+	if reply := c.connect(d, &reader, state.Space); reply.Code != OK {
+		return reply
+	}
+	d.Readers, d.changed = append(slices.Clone(d.Readers), reader), true
+	return Reply{}
+}
+
+// connect ties the spaces to a reader, except those that it has already, and gives it the sink that they need.
+func (c *AddReader) connect(d *draft, reader *Reader, state space.ID) Reply {
 	var written []string
 	for i := range c.Spaces {
 		def := c.Spaces[i]
-		def.Source.Reader, def.Source.Number, def.Source.State = c.Name, reader.Number, state.Space
-		if reply := d.bindSpace(&def); reply.Code != OK {
-			return reply
+		def.Source.Reader, def.Source.Number, def.Source.State = c.Name, reader.Number, state
+		if !d.isBound(&def) {
+			if reply := d.bindSpace(&def); reply.Code != OK {
+				return reply
+			}
 		}
 		if !def.Source.ReadOnly {
 			written = append(written, def.Name)
 		}
 	}
-	if len(written) > 0 {
-		if d.sinkAt(c.Name) >= 0 {
-			return refuse(CodeSinkConflict, "reader %q needs its name for the sink that writes its tables", c.Name)
-		}
-		slices.Sort(written)
-		add := AddSink{Sink{Sink: space.Sink{Name: c.Name, Required: true}, Kind: c.SinkKind, Spaces: strings.Join(written, ","), Config: c.SinkConfig}}
-		reply := add.apply(d)
-		if reply.Code != OK {
-			return reply
-		}
+	slices.Sort(written)
+	return d.setReaderSink(reader, Sink{Sink: space.Sink{Name: c.Name, Required: true}, Kind: c.SinkKind, Spaces: strings.Join(written, ","), Config: c.SinkConfig})
+}
+
+// isBound reports whether an earlier command has tied a space to a reader as def says.
+func (d *draft) isBound(def *space.Definition) bool {
+	old, ok := d.Space(def.Name)
+	return ok && old.Source.Number == def.Source.Number && def.Source.Number <= d.Version &&
+		old.Source.ReadOnly == def.Source.ReadOnly && old.Source.OnMiss == def.Source.OnMiss
+}
+
+// setReaderSink adds or changes a reader's sink, or removes it if it has no spaces. A sink that is
+// changed keeps its ID, and so its watermarks.
+func (d *draft) setReaderSink(reader *Reader, sink Sink) Reply {
+	i := d.sinkAt(sink.Name)
+	switch {
+	case reader.Sink == 0 && sink.Spaces == "":
+		return Reply{}
+	case reader.Sink == 0 && i >= 0:
+		return refuse(CodeSinkConflict, "reader %q needs its name for the sink that writes its tables", sink.Name)
+	case reader.Sink == 0:
+		reply := (&AddSink{sink}).apply(d)
 		reader.Sink = reply.Sink
+		return reply
+	case sink.Spaces == "":
+		reader.Sink = 0
+		return (&RemoveSink{Name: sink.Name}).apply(d)
 	}
-	d.Readers, d.changed = append(slices.Clone(d.Readers), reader), true
+	if wrong := sink.check(); wrong != "" {
+		return refuse(CodeInvalid, "%s", wrong)
+	}
+	d.Sinks = slices.Clone(d.Sinks)
+	d.Sinks[i].Spaces, d.Sinks[i].Config = sink.Spaces, sink.Config
 	return Reply{}
 }
 
@@ -206,6 +238,10 @@ func (s *State) protectsReaders(command Command) Reply {
 	case *AddReader, *RemoveReader:
 		if s.Level < space.LevelOrigins {
 			return refuse(CodeLevel, "readers need level %d, and the grid is at %d", space.LevelOrigins, s.Level)
+		}
+	case *AlterReader:
+		if s.Level < space.LevelOrdered {
+			return refuse(CodeLevel, "altering a reader needs level %d, and the grid is at %d", space.LevelOrdered, s.Level)
 		}
 	case *DropSpace:
 		id = c.Space

@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -56,5 +57,54 @@ func TestReaders(t *testing.T) {
 	apply(&RemoveReader{Number: a.Source.Number, Finish: true}, OK)
 	if a, _ := c.State().Space("a"); a.Source != (space.Source{}) || len(c.State().Sinks) != 1 || c.State().Readers != nil {
 		t.Errorf("after the removal: %+v", c.State())
+	}
+}
+
+// An alteration needs its level, is made whole or not at all and only to the settings that were checked,
+// and keeps the sink for as long as that has a space.
+func TestAlterReader(t *testing.T) {
+	form := &Form{Cluster: ClusterID{1}, Partitions: 1, Durability: Memory, Members: []Member{{ID: "m", Incarnation: 1, Peer: "m:1"}}}
+	first, err := FirstState([]Command{form}, space.LevelDecimal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := NewControl()
+	SwapState(c, c.State(), first)
+	apply := func(command Command, want Code) {
+		t.Helper()
+		before := c.State()
+		if reply, err := DecodeReply(c.Apply(EncodeCommand(command))); err != nil || reply.Code != want || want != OK && c.State() != before {
+			t.Fatalf("%+v: %+v, %v; want %v", command, reply, err, want)
+		}
+	}
+	// Each letter is a space, which the database owns if it is a capital.
+	reader := func(letters string) AddReader {
+		r := AddReader{Name: "shop", Kind: "k", Config: letters, Digest: letters, SinkKind: "k", SinkConfig: letters}
+		for _, l := range letters {
+			r.Spaces = append(r.Spaces, space.Definition{Name: strings.ToLower(string(l)), Shape: space.ShapeFields, Source: space.Source{ReadOnly: l < 'a'}})
+		}
+		return r
+	}
+	alter := func(before, after string) *AlterReader { return &AlterReader{To: reader(after), Before: before} }
+	apply(new(reader("aB")), OK)
+	apply(alter("aB", "aBc"), CodeLevel)
+	apply(&RaiseLevel{Level: space.LevelOrdered, Version: c.State().Version}, OK)
+	apply(alter("other", "aBc"), CodeInvalid)
+	apply(alter("aB", "cab"), CodeInvalid)
+	sink := c.State().Readers[0].Sink
+	if got := alter("aB", "cd").Unwritten(c.State()); !reflect.DeepEqual(got, []string{"a"}) {
+		t.Errorf("unwritten: %v", got)
+	}
+	apply(alter("aB", "dBc"), OK)
+	apply(alter("aB", "dBc"), OK)
+	a, _ := c.State().Space("a")
+	if s := c.State().Sinks[1]; s.ID != sink || s.Spaces != "c,d" || s.Config != "dBc" || a.Source != (space.Source{}) {
+		t.Errorf("sink %+v, space %+v", s, a)
+	}
+	if apply(alter("dBc", "B"), OK); len(c.State().Sinks) != 1 || c.State().Readers[0].Sink != 0 {
+		t.Errorf("without a table of the grid: %+v", c.State())
+	}
+	if apply(alter("B", "Ba"), OK); c.State().Readers[0].Sink <= sink {
+		t.Errorf("with one again: %+v", c.State())
 	}
 }

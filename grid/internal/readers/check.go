@@ -30,29 +30,42 @@ const (
 	sampleTimeout = 2 * time.Second
 )
 
-// Checked is a reader that is ready to be added.
+// Checked is a reader that is ready to be added or altered.
 type Checked struct {
 	Config     string   `json:"config"` // resolved by the source
 	Spaces     [][]byte `json:"spaces"` // encoded definitions
 	SinkKind   string   `json:"sink_kind,omitempty"`
 	SinkConfig string   `json:"sink_config,omitempty"`
+	// Before holds the stored settings that an alteration was checked against.
+	Before string `json:"before,omitempty"`
+	// Notes name what the database does to rows by itself.
+	Notes []string `json:"notes,omitempty"`
 }
 
-// check finds everything that would keep a new reader from working. It creates nothing.
+// check finds everything that would keep a reader from working with the given settings. It creates nothing.
 func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
-	db, err := m.open(q.Reader, q.Kind, q.Config)
+	if err := m.router.Agree(ctx); err != nil {
+		return nil, err
+	}
+	var old cluster.Reader // zero for a new one
+	for _, r := range m.router.State().Readers {
+		if r.Name == q.Reader {
+			old = r
+		}
+	}
+	db, err := m.openWith(q.Kind, source.Settings{Name: q.Reader, Config: q.Config, Previous: old.Config})
 	if err != nil {
 		return nil, invalid(err)
 	}
 	defer m.close(db)
 	config, described, err := db.Check(ctx)
 	if err == nil {
-		err = errors.Join(m.checkSpaces(ctx, db.tables), m.checkFit(ctx, db.tables, described))
+		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described))
 	}
 	if err != nil {
 		return nil, invalid(errors.New(err.Error())) // all problems, not only the first that has a code
 	}
-	c := &Checked{Config: config}
+	c := &Checked{Config: config, Before: old.Config}
 	for i, t := range db.tables {
 		d := &described[i]
 		def := space.Definition{
@@ -63,24 +76,35 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}
-		c.Spaces = append(c.Spaces, space.AppendDefinition(nil, &def))
+		c.Spaces, c.Notes = append(c.Spaces, space.AppendDefinition(nil, &def)), append(c.Notes, d.Notes...)
 	}
 	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {
 		if c.SinkKind, c.SinkConfig, err = m.Kinds[q.Kind].WriteBack(config); err != nil {
 			return nil, invalid(err)
 		}
+		m.keepSinkSettings(c, &old)
 	}
 	return c, nil
 }
 
-// checkSpaces refuses spaces that have entries, which a load would remove.
-func (m *Manager) checkSpaces(ctx context.Context, tables []source.Table) (problems error) {
-	if err := m.router.Agree(ctx); err != nil {
-		return err
+// keepSinkSettings keeps what an operator has set on a reader's sink, if an alteration does not concern the sink.
+func (m *Manager) keepSinkSettings(c *Checked, old *cluster.Reader) {
+	for _, s := range m.router.State().Sinks {
+		if old.Sink == 0 || s.ID != old.Sink {
+			continue
+		}
+		if _, before, err := m.Kinds[old.Kind].WriteBack(old.Config); err == nil && before == c.SinkConfig {
+			c.SinkConfig = s.Config
+		}
 	}
+}
+
+// checkSpaces refuses spaces that have entries, which a load would remove. reader is the number of
+// the one that is altered, or 0.
+func (m *Manager) checkSpaces(ctx context.Context, tables []source.Table, reader uint64) (problems error) {
 	for _, t := range tables {
 		switch def, exists := m.router.State().Space(t.Space); {
-		case !exists:
+		case !exists, reader != 0 && def.Source.Number == reader:
 		case def.Source != space.Source{}:
 			problems = errors.Join(problems, fmt.Errorf("space %q belongs to reader %q", t.Space, def.Source.Reader))
 		default:
@@ -99,7 +123,7 @@ func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described
 	for i, t := range tables {
 		d := &described[i]
 		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
-		if t.OnMiss {
+		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && def.Source.Number != 0 { // the latter is in memory already
 			continue
 		}
 		if total += size; size > largest {

@@ -46,6 +46,8 @@ type databaseState struct {
 	away      bool
 	estimate  int64
 	afterScan func(ctx context.Context) // runs when a scan has returned half of the rows
+	stale     bool                      // what Migrate says of the table
+	afterPage func()                    // runs when a page has been read
 	afterRead func()                    // runs when a look-up has read its rows
 
 	loads, lookups int
@@ -233,6 +235,30 @@ func (c connection) Lookup(_ context.Context, _ int, keys [][]byte) (rows []sour
 		afterRead()
 	}
 	return rows, c.err()
+}
+
+func (c connection) Layouts(context.Context) ([]source.Layout, error) {
+	return []source.Layout{{}}, c.err()
+}
+
+func (c connection) Migrate(_ context.Context, state []byte, stale []bool) (source.Migration, error) {
+	stale[0] = stale[0] || c.state().stale
+	return source.Migration{Stale: stale, Begun: state, Done: state}, c.err()
+}
+
+func (c connection) Page(_ context.Context, _ int, _ [][]byte) (rows []source.Row, _ [][]byte, _ error) {
+	s := c.state()
+	for key, value := range s.rows {
+		rows = append(rows, source.Row{Key: []byte(key), Value: value})
+	}
+	if s.afterPage != nil {
+		s.afterPage()
+	}
+	return rows, nil, c.err()
+}
+
+func (c connection) Compare(_ context.Context, _ int, pairs []source.Pair) (source.Differences, error) {
+	return source.Differences{Fields: slices.Repeat([][]string{{"n"}}, len(pairs))}, c.err()
 }
 
 func (c connection) Log(context.Context) (log source.Log, err error) {

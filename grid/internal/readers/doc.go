@@ -20,4 +20,10 @@
 // every row, removes the entries that are older than the load, and lists the space again. A table
 // that the grid owns is loaded only into partitions that do not list it, so a load never overwrites
 // what a client has written.
+//
+// # Altered tables
+//
+// A change of a table or of the reader's settings ends the host's attempt. The next one updates the
+// spaces' declared fields, and then works in the background while all spaces serve: it refreshes the
+// followed tables that the source calls stale, and fills added columns into the entries of the others.
 package readers

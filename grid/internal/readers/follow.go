@@ -114,12 +114,26 @@ type follower struct {
 	dirty   bool            // rows have been applied since the last checkpoint
 	// recorded is the last checkpoint, and confirmed the last one that the stores have.
 	recorded, confirmed atomic.Uint64
+
+	// tasks are run between two batches, by the goroutine that owns w and window.
+	tasks  chan func() error
+	window *pageWindow // nil unless a refresh is reading a page
+	// reached is a copy of applied for other goroutines, and advanced signals its changes.
+	reached  atomic.Uint64
+	advanced wake.Notifier
 }
 
 // follow applies the database's changes until something fails.
 func (r *run) follow(ctx context.Context, db *database, w *writer) error {
-	from := w.resumable()
-	f := &follower{run: r, w: w, applied: from}
+	migration, err := r.beginMigration(ctx, db, w)
+	if err != nil {
+		return err
+	}
+	from, state := w.resumable(), w.snapshot.state
+	f := &follower{run: r, w: w, applied: from, tasks: make(chan func() error)}
+	f.reached.Store(uint64(from))
+	fills := w.pendingFills()
+	r.progress.setMigrating(len(fills) > 0 || slices.Contains(migration.Stale, true))
 	f.queue.arrived, f.queue.taken = make(chan struct{}, 1), make(chan struct{}, 1)
 	f.recorded.Store(uint64(from))
 	r.progress.update(func(s *overview.Reader) { s.State, s.Position = overview.ReaderFollowing, uint64(from) })
@@ -128,8 +142,17 @@ func (r *run) follow(ctx context.Context, db *database, w *writer) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	workers.Go(func() { stop(f.applyAll(ctx)) })
 	workers.Go(func() { f.confirmAll(ctx) })
+	workers.Go(func() {
+		err := f.refreshAll(ctx, db, &migration)
+		if err == nil {
+			err = r.fillAll(ctx, db, fills, f.withWriter)
+		}
+		if err != nil {
+			stop(err)
+		}
+	})
 	confirmed := func() source.Position { return source.Position(f.confirmed.Load()) }
-	stop(db.Follow(ctx, from, w.snapshot.state, confirmed, func(e *source.Event) error { return f.queue.push(ctx, e) }))
+	stop(db.Follow(ctx, from, state, confirmed, func(e *source.Event) error { return f.queue.push(ctx, e) }))
 	workers.Wait()
 	return context.Cause(ctx)
 }
@@ -147,10 +170,23 @@ func (f *follower) applyAll(ctx context.Context) error {
 			err = f.apply(ctx, f.queue.take())
 		case <-ticker.C:
 			err = f.checkpoint(ctx)
+		case task := <-f.tasks:
+			err = task()
 		}
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// withWriter has applyAll run fn, and waits for that. An error of fn ends the attempt.
+func (f *follower) withWriter(ctx context.Context, fn func(*writer) error) error {
+	done := make(chan error, 1)
+	select {
+	case f.tasks <- func() error { err := fn(f.w); done <- err; return err }:
+		return <-done
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
@@ -177,12 +213,15 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 		if err != nil {
 			return err
 		}
+		f.window.note(e)
 		rows++
 	}
 	if _, err := w.commit(ctx, b, advance(through, b)); err != nil {
 		return err
 	}
 	f.applied, f.dirty = through, f.dirty || rows > 0
+	f.reached.Store(uint64(through))
+	f.advanced.Notify()
 	f.progress.update(func(s *overview.Reader) {
 		s.Position, s.Changes, s.DeadLetters, s.Trouble = uint64(through), s.Changes+rows, len(w.dead), ""
 	})
@@ -190,7 +229,7 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 }
 
 // truncate sends the batch so far, and then empties a table in the partitions that are before e. It is
-// a load without rows, so an interruption leads to a full load.
+// a load without rows, so an interruption leads to a refresh.
 func (f *follower) truncate(ctx context.Context, b *batch, through source.Position, e *source.Event) error {
 	if _, err := f.w.commit(ctx, b, advance(through, b)); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -24,17 +23,18 @@ const (
 )
 
 // load brings the tables that partitions lack. If the reader cannot resume, those are all that the
-// database owns.
+// database owns. If it can, those are left to a refresh, which does not stop the others.
 func (r *run) load(ctx context.Context, db *database, w *writer) error {
 	restart := db.followed() && (r.lost != nil || w.resumable() == 0)
 	todo := make([][]bool, len(db.tables)) // for each table, the partitions to load
 	pending := false
 	for i, t := range db.tables {
-		if todo[i] = w.unloaded(i); restart && t.Owner == source.OwnerDatabase {
-			todo[i] = w.partitions(func(*position) bool { return true })
-		}
+		todo[i] = w.unloaded(i)
 		loaded := !slices.Contains(todo[i], true)
-		pending = pending || !loaded
+		if t.Owner == source.OwnerDatabase {
+			todo[i], loaded = w.partitions(func(*position) bool { return restart }), loaded && !restart
+		}
+		pending = pending || slices.Contains(todo[i], true)
 		r.progress.setLoaded(i, loaded)
 	}
 	if r.progress.setDead(len(w.dead)); !pending {
@@ -46,6 +46,11 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 	}
 	if err := r.prepareSink(ctx, db, w, todo); err != nil {
 		return err
+	}
+	if restart && !w.snapshot.stored {
+		if _, err := w.commit(ctx, w.snapshotBatch(), unchanged); err != nil {
+			return err
+		}
 	}
 	snapshot, err := db.Snapshot(ctx, restart)
 	if err != nil {
@@ -60,11 +65,19 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 
 // prepareSink readies the sink for the load of tables that the grid owns. The resync makes it accept
 // partitions that have lost their data, and writes nothing of them, because they are emptied first.
+// A partition that has another such table has lost nothing, and a resync would rewrite that table's rows.
 // The flush ensures that the load reads everything that the grid has written before.
 func (r *run) prepareSink(ctx context.Context, db *database, w *writer, todo [][]bool) error {
 	needed := false
+	bare := w.partitions(func(*position) bool { return true }) // without any table of the grid
 	for i, t := range db.tables {
-		if t.Owner == source.OwnerGrid && slices.Contains(todo[i], true) {
+		if t.Owner != source.OwnerGrid {
+			continue
+		}
+		for p := range bare {
+			bare[p] = bare[p] && todo[i][p]
+		}
+		if slices.Contains(todo[i], true) {
 			if err := w.empty(ctx, i, todo[i]); err != nil {
 				return err
 			}
@@ -74,7 +87,7 @@ func (r *run) prepareSink(ctx context.Context, db *database, w *writer, todo [][
 	if !needed {
 		return nil
 	}
-	return r.flushSink(ctx, true)
+	return r.flushSink(ctx, slices.Contains(bare, true))
 }
 
 // loadSnapshot loads tables from a snapshot. With restart, the partitions then continue at its position.
@@ -110,12 +123,10 @@ func (r *run) loadSnapshot(ctx context.Context, db *database, w *writer, snapsho
 		return nil
 	}
 	w.snapshot.load, w.snapshot.state = uint64(rand.Uint32())+1, slices.Clone(snapshot.State())
-	b := w.newBatch()
-	b.add(0, space.Op{
-		Code: space.OpPutRow, Space: w.state, Kind: space.KindFields, Key: w.stateKey(0, "/"+kindSnapshot),
-		Value: w.encode(map[string]any{"kind": kindSnapshot, "load": w.snapshot.load, "state": append([]byte{}, w.snapshot.state...)}),
+	_, err := w.commit(ctx, w.snapshotBatch(), func(_ int, at *position) bool {
+		at.load, at.at, at.refreshes = w.snapshot.load, snapshot.Position(), w.snapshot.refreshes
+		return true
 	})
-	_, err := w.commit(ctx, b, func(_ int, at *position) bool { at.load, at.at = w.snapshot.load, snapshot.Position(); return true })
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc64"
 	"log/slog"
 	"slices"
 	"sync"
@@ -37,10 +38,13 @@ type Request struct {
 	Reader string `json:"reader,omitempty"`
 	Kind   string `json:"kind,omitempty"`
 	Config string `json:"config,omitempty"`
+	// Version is that of the sender's control state. The answer is of that state or a later one.
+	Version uint64 `json:"version,omitempty"`
 }
 
 // Grid is the part of the grid's API that readers use.
 type Grid interface {
+	CheckDelivered(ctx context.Context, sink string, spaces ...string) error
 	FlushSink(ctx context.Context, name string) error
 	ResyncSink(ctx context.Context, name string) error
 	WaitReader(ctx context.Context, name string) error
@@ -70,6 +74,7 @@ type Manager struct {
 // rowFinder is a member's connection for the look-ups of one reader.
 type rowFinder struct {
 	*database
+	config string // that it is for
 	// The Manager's lock guards these.
 	queries uint64
 	failure error
@@ -103,7 +108,7 @@ func (m *Manager) connectors() (list []connector.Connector) {
 	for _, r := range readers {
 		if _, known := m.Kinds[r.Kind]; known {
 			list = append(list, connector.Connector{
-				Name: connectorPrefix + r.Name, Revision: fmt.Sprint(r.Number, r.Removing),
+				Name: connectorPrefix + r.Name, Revision: fmt.Sprint(r.Number, r.Removing, crc64.Checksum([]byte(r.Config), crc64.MakeTable(crc64.ISO))),
 				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, r, term) },
 			})
 		}
@@ -111,12 +116,12 @@ func (m *Manager) connectors() (list []connector.Connector) {
 	return list
 }
 
-// closeFinders closes the connections of all readers but the given ones, in the background.
+// closeFinders closes the connections of all readers but the given ones, and those of earlier settings, in the background.
 func (m *Manager) closeFinders(keep []cluster.Reader) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for number, f := range m.finders {
-		if !slices.ContainsFunc(keep, func(r cluster.Reader) bool { return r.Number == number }) {
+		if !slices.ContainsFunc(keep, func(r cluster.Reader) bool { return r.Number == number && r.Config == f.config }) {
 			delete(m.finders, number)
 			if f.database != nil {
 				m.closing.Go(func() { m.close(f.database) })
@@ -146,15 +151,21 @@ func (m *Manager) host(ctx context.Context, reader cluster.Reader, term uint64) 
 
 // open opens the source of a reader. It does not connect.
 func (m *Manager) open(name, kindName, config string) (*database, error) {
+	return m.openWith(kindName, source.Settings{Name: name, Config: config})
+}
+
+// openWith is open with all settings but the Cluster and the Logger.
+func (m *Manager) openWith(kindName string, s source.Settings) (*database, error) {
 	kind, known := m.Kinds[kindName]
 	if !known {
 		return nil, fmt.Errorf("the program of member %s does not know readers of kind %q", m.Node.Name(), kindName)
 	}
-	tables, err := kind.Tables(config)
+	tables, err := kind.Tables(s.Config)
 	if err != nil {
 		return nil, err
 	}
-	src, err := kind.Open(source.Settings{Cluster: m.Cluster, Name: name, Config: config, Logger: m.Logger.With("reader", name)})
+	s.Cluster, s.Logger = m.Cluster, m.Logger.With("reader", s.Name)
+	src, err := kind.Open(s)
 	if err != nil {
 		return nil, fmt.Errorf("member %s: %w", m.Node.Name(), err)
 	}
@@ -185,6 +196,9 @@ func (m *Manager) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]s
 	var lease time.Duration
 	if err == nil {
 		table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == def.Name })
+		if table < 0 { // the space has just been added or taken away
+			return nil, 0, cluster.ErrUnavailable
+		}
 		lease = db.tables[table].Lease
 		rows, err = db.Lookup(ctx, table, keys)
 	}
@@ -199,11 +213,11 @@ func (m *Manager) finder(r *cluster.Reader) (f *rowFinder, db *database, err err
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if f = m.finders[r.Number]; f == nil {
-		f = &rowFinder{}
+		f = &rowFinder{config: r.Config}
 		m.finders[r.Number] = f
 	}
 	if f.database == nil {
-		f.database, err = m.open(r.Name, r.Kind, r.Config)
+		f.database, err = m.open(r.Name, r.Kind, f.config)
 	}
 	return f, f.database, err
 }
@@ -213,6 +227,11 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	var q Request
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, invalid(err)
+	}
+	if m.router.State().Version < q.Version {
+		if err := m.router.Agree(ctx); err != nil {
+			return nil, err
+		}
 	}
 	switch q.Do {
 	case DoStatus:
@@ -240,7 +259,7 @@ func invalid(err error) error {
 	if _, ok := errors.AsType[*space.Error](err); ok {
 		return err
 	}
-	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: "nothing was created; correct this and try again"}
+	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: "nothing was created or changed; correct this and try again"}
 }
 
 // runOf returns the run of a reader if this member hosts it.
@@ -263,6 +282,9 @@ func (m *Manager) statuses() (all []overview.Reader) {
 		s := overview.Reader{Name: reader.Name}
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
+			if r.reader.Config != reader.Config {
+				s.State = overview.ReaderStarting // the run is about to be replaced
+			}
 			s.Behind = s.LagMillis > m.MaxLag.Milliseconds()
 		}
 		if f := m.finders[reader.Number]; f != nil {

@@ -23,6 +23,11 @@ type progress struct {
 	status     overview.Reader
 	heads      []measuredHead // those that the reader has not reached, oldest first
 	reloadedAt time.Time
+
+	// adopted are the layouts that the current attempt works with, and seen the latest that were read.
+	adopted, seen observedLayouts
+	migrating     bool   // spaces may not match the adopted layouts yet
+	migrateIssue  string // why the host cannot change that
 }
 
 // measuredHead is the end of the database's log at some time.
@@ -43,10 +48,51 @@ func (p *progress) read() overview.Reader {
 	if time.Since(p.reloadedAt) > reloadNotice {
 		s.Reloaded = ""
 	}
+	for i := range p.seen.layouts {
+		s.Warnings = append(s.Warnings, p.seen.layouts[i].Warnings...)
+	}
+	if p.migrateIssue != "" {
+		s.Warnings = append(s.Warnings, p.migrateIssue)
+	}
+	if p.settledLocked() && (p.migrating || p.seen.differ(&p.adopted)) {
+		s.State = overview.ReaderLoading
+	}
 	if s.Trouble != "" {
 		s.State = overview.ReaderWaiting
 	}
 	return s
+}
+
+// settledLocked reports whether the host is past its load.
+func (p *progress) settledLocked() bool {
+	return p.status.State == overview.ReaderFollowing || p.status.State == overview.ReaderLoaded
+}
+
+// outdated reports whether a new attempt should begin because a table has been altered. A load is not interrupted.
+func (p *progress) outdated() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.settledLocked() && p.seen.differ(&p.adopted)
+}
+
+// observe records layouts, unless later ones are known. With adopt, they are those of the current attempt.
+func (p *progress) observe(o observedLayouts, adopt bool) {
+	p.update(func(*overview.Reader) {
+		if adopt {
+			p.adopted, p.migrateIssue = o, ""
+		}
+		if !o.began.Before(p.seen.began) {
+			p.seen = o
+		}
+	})
+}
+
+func (p *progress) setMigrating(migrating bool) {
+	p.update(func(*overview.Reader) { p.migrating = migrating })
+}
+
+func (p *progress) setMigrateIssue(text string) {
+	p.update(func(*overview.Reader) { p.migrateIssue = text })
 }
 
 func (p *progress) dropReachedLocked() {

@@ -398,6 +398,7 @@ func TestRights(t *testing.T) {
 	must(t, both.Run(ctx, b))
 	for what, err := range map[string]error{
 		"status": second(owner.Readers(ctx)), "verify": second(monitor.VerifyReader(ctx, "shop")),
+		"alter": operator.AlterReader(ctx, "shop", followed+" ", false), "check": second(monitor.CheckReader(ctx, "shop", "test", followed)),
 		"remove": monitor.RemoveReader(ctx, "shop", true), "operation": second(b.Result(0)),
 	} {
 		if !errors.Is(err, access.ErrDenied) {
@@ -425,7 +426,7 @@ func TestVerify(t *testing.T) {
 		})
 		all, err := g.VerifyReader(t.Context(), "shop")
 		must(t, err)
-		if x := all[0]; x.Compared != 600 || x.Missing != 1 || x.Extra != 1 || x.Different != 1 || x.Changing != 0 || len(x.Examples) != 3 {
+		if x := all[0]; x.Compared != 600 || x.Missing != 1 || x.Extra != 1 || x.Different != 1 || x.Changing != 0 || len(x.Examples) != 3 || !slices.Equal(x.Columns, []string{"n"}) {
 			t.Errorf("%+v", x)
 		}
 	}, gridtest.WithConfig(d.configure))

@@ -74,6 +74,13 @@ func (r *run) loop(ctx context.Context) error {
 		if _, superseded := errors.AsType[*connector.SupersededError](err); superseded || ctx.Err() != nil {
 			return err
 		}
+		if r.progress.setMigrating(true); errors.Is(err, source.ErrTablesChanged) {
+			pause = minRetry
+			if !backoff.Pause(ctx, pause) {
+				return ctx.Err()
+			}
+			continue
+		}
 		if errors.Is(err, source.ErrPositionLost) {
 			r.lost = err
 		}
@@ -90,16 +97,21 @@ func (r *run) loop(ctx context.Context) error {
 	}
 }
 
-// probe measures how far the reader is behind the database.
+// probe looks for altered tables, and measures how far the reader is behind the database.
 func (r *run) probe(ctx context.Context) {
 	db := r.db.Load()
-	if db == nil || !db.followed() || r.reader.Removing {
+	if db == nil || r.reader.Removing {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	log, err := db.Log(ctx)
-	r.progress.measured(log, err, time.Now())
+	if db.followed() {
+		log, err := db.Log(ctx)
+		r.progress.measured(log, err, time.Now())
+	}
+	if seen, err := readLayouts(ctx, db); err == nil { // whatever needs the database reports that it is away
+		r.progress.observe(seen, false)
+	}
 }
 
 // attempt loads what is missing, and then follows. It always ends with an error.
@@ -126,6 +138,8 @@ func (r *run) attempt(ctx context.Context) error {
 		for backoff.Pause(ctx, probeEvery) {
 			if r.bootstraps() != bootstraps {
 				cancel(errRestored)
+			} else if r.progress.outdated() {
+				cancel(source.ErrTablesChanged)
 			}
 		}
 	})
@@ -150,15 +164,42 @@ func (r *run) work(ctx context.Context, db *database) error {
 	if err != nil {
 		return err
 	}
+	if !db.followed() {
+		if err := r.releaseDatabase(ctx, db, w); err != nil {
+			return err
+		}
+	}
+	if err := r.adoptLayouts(ctx, db, w); err != nil {
+		return err
+	}
 	if err := r.load(ctx, db, w); err != nil {
 		return err
 	}
 	if db.followed() {
 		return r.follow(ctx, db, w)
 	}
+	fills := w.pendingFills()
+	r.progress.setMigrating(len(fills) > 0)
 	r.progress.update(func(s *overview.Reader) { s.State, s.Trouble = overview.ReaderLoaded, "" })
+	if err := r.fillAll(ctx, db, fills, func(_ context.Context, fn func(*writer) error) error { return fn(w) }); err != nil {
+		return err
+	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+// releaseDatabase drops what following has created, if an alteration has taken away the last followed table.
+func (r *run) releaseDatabase(ctx context.Context, db *database, w *writer) error {
+	if !w.snapshot.stored {
+		return nil
+	}
+	if err := db.Remove(ctx); err != nil {
+		return err
+	}
+	b := w.newBatch()
+	b.add(0, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: w.stateKey(0, "/"+kindSnapshot)})
+	_, err := w.commit(ctx, b, func(_ int, at *position) bool { at.load, at.at = 0, 0; return true })
+	return err
 }
 
 // flushSink waits until the reader's sink has written everything.
@@ -184,11 +225,12 @@ func (r *run) remove(ctx context.Context, db *database) error {
 		if err := r.flushSink(ctx, false); err != nil {
 			return err
 		}
-	}
-	if db.followed() {
-		if err := db.Remove(ctx); err != nil {
+		if err := r.Grid.CheckDelivered(ctx, r.reader.Name); err != nil {
 			return err
 		}
+	}
+	if err := r.removeFromDatabase(ctx, db); err != nil {
+		return err
 	}
 	// The command ends ctx. The state goes afterwards, or the spaces would be loading meanwhile.
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
@@ -201,6 +243,17 @@ func (r *run) remove(ctx context.Context, db *database) error {
 	}
 	<-ctx.Done()
 	return ctx.Err()
+}
+
+func (r *run) removeFromDatabase(ctx context.Context, db *database) error {
+	if db.followed() {
+		return db.Remove(ctx)
+	}
+	w, err := r.takeOver(ctx, db.tables)
+	if err != nil {
+		return err
+	}
+	return r.releaseDatabase(ctx, db, w)
 }
 
 // purge deletes the entries of all readers that have been removed.

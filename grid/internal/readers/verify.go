@@ -20,6 +20,8 @@ const (
 	maxSuspects = 16384
 	// maxExamples limits the keys that a Comparison quotes.
 	maxExamples = 10
+	// maxColumns limits the columns that it names. Entries may have any number of fields without a column.
+	maxColumns = 100
 )
 
 // Comparison is the result of comparing a table with its space.
@@ -37,6 +39,11 @@ type Comparison struct {
 	Changing int64 `json:"changing"`
 	// Examples are up to ten of the keys that are missing, extra or different.
 	Examples []string `json:"examples,omitempty"`
+	// Columns names those in which the different keys differ, in ascending order. A field without a
+	// column counts as one.
+	Columns []string `json:"columns,omitempty"`
+	// Skipped names the columns that differ but are not counted, because the database computes them.
+	Skipped []string `json:"skipped,omitempty"`
 }
 
 // verifier compares one table with its space while both are in use. A key that differs in the first
@@ -57,6 +64,7 @@ type keyState struct {
 	version space.Seq // of the entry; 0 if there is none
 	row     string    // the fingerprint of the row; empty if there is none
 	equal   bool
+	columns []string // that differ, if there are both
 }
 
 // verify compares the tables of a reader with their spaces.
@@ -109,7 +117,7 @@ func (v *verifier) findMissing(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	var keys, values [][]byte
 	flush := func() error {
-		entries, err := v.read(ctx, keys)
+		entries, err := readEntries(ctx, v.router, v.id, keys)
 		for i := 0; err == nil && i < len(keys); i++ {
 			if !v.equal(&entries[i], values[i]) {
 				err = v.suspect(ctx, keys[i])
@@ -146,7 +154,7 @@ func (v *verifier) findExtra(ctx context.Context) error {
 		for i := range entries {
 			keys[i] = entries[i].Key
 		}
-		rows, err := v.lookUp(ctx, keys)
+		rows, err := v.db.lookUp(ctx, v.table, keys)
 		for i := 0; err == nil && i < len(keys); i++ {
 			row, ok := rows[string(keys[i])]
 			if onMiss {
@@ -193,7 +201,7 @@ func (v *verifier) judge(ctx context.Context) error {
 	for i, s := range after {
 		switch {
 		case s.equal || before[i].equal:
-		case s != before[i]:
+		case s.version != before[i].version || s.row != before[i].row:
 			v.Changing++
 		case s.version == 0:
 			v.count(&v.Missing, keys[i])
@@ -201,6 +209,7 @@ func (v *verifier) judge(ctx context.Context) error {
 			v.count(&v.Extra, keys[i])
 		default:
 			v.count(&v.Different, keys[i])
+			v.Columns = union(v.Columns, s.columns)
 		}
 	}
 	return err
@@ -215,33 +224,75 @@ func (v *verifier) count(counter *int64, key []byte) {
 // states reads keys from both sides.
 func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState, err error) {
 	for keys := range slices.Chunk(keys, verifyKeys) {
-		entries, err := v.read(ctx, keys)
+		entries, err := readEntries(ctx, v.router, v.id, keys)
 		if err != nil {
 			return nil, err
 		}
-		rows, err := v.lookUp(ctx, keys)
+		rows, err := v.db.lookUp(ctx, v.table, keys)
 		if err != nil {
 			return nil, err
 		}
+		var pairs []source.Pair
+		var unequal []int // the index in states of each pair
 		for i, key := range keys {
 			s := keyState{version: entries[i].Version, equal: entries[i].Version == 0}
 			if row, ok := rows[string(key)]; ok {
-				s.row, s.equal = string(space.Fingerprint(row)), v.equal(&entries[i], row)
+				if s.row, s.equal = string(space.Fingerprint(row)), v.equal(&entries[i], row); !s.equal && s.version != 0 {
+					pairs, unequal = append(pairs, source.Pair{Entry: entries[i].Value, Row: row}), append(unequal, len(states))
+				}
 			}
 			states = append(states, s)
+		}
+		columns, err := v.differences(ctx, pairs)
+		if err != nil {
+			return nil, err
+		}
+		for n, i := range unequal {
+			states[i].columns, states[i].equal = columns[n], len(columns[n]) == 0
 		}
 	}
 	return states, nil
 }
 
-// read returns the entry for each key, which is zero if there is none.
-func (v *verifier) read(ctx context.Context, keys [][]byte) ([]space.Entry, error) {
-	lookups, count := make([]*cluster.Lookup, len(keys)), len(v.router.State().Table)
+// differences returns the columns in which each pair differs. What clients have written is compared by
+// the source, because the database converts it to the columns' types.
+func (v *verifier) differences(ctx context.Context, pairs []source.Pair) ([][]string, error) {
+	if len(pairs) > 0 && v.db.tables[v.table].Owner == source.OwnerGrid {
+		d, err := v.db.Compare(ctx, v.table, pairs)
+		v.Skipped = union(v.Skipped, d.Skipped)
+		return d.Fields, err
+	}
+	columns := make([][]string, len(pairs))
+	for i, p := range pairs {
+		columns[i] = union(fieldsNotIn(p.Entry, p.Row), fieldsNotIn(p.Row, p.Entry))
+	}
+	return columns, nil
+}
+
+// fieldsNotIn names the fields of a value that another one lacks, or has with other values.
+func fieldsNotIn(value, other []byte) (names []string) {
+	for name, v := range msgp.EachField(value) {
+		if !bytes.Equal(v, field(other, string(name))) {
+			names = append(names, string(name))
+		}
+	}
+	return names
+}
+
+// union returns the first maxColumns names of two lists, sorted and without duplicates.
+func union(a, b []string) []string {
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+	return all[:min(len(all), maxColumns)]
+}
+
+// readEntries returns the entry for each key, which is zero if there is none.
+func readEntries(ctx context.Context, router *cluster.Router, id space.ID, keys [][]byte) ([]space.Entry, error) {
+	lookups, count := make([]*cluster.Lookup, len(keys)), len(router.State().Table)
 	for i, key := range keys {
-		lookups[i] = &cluster.Lookup{Get: cluster.Get{Partition: space.PartitionOf(key, count), Space: v.id, Key: key}}
+		lookups[i] = &cluster.Lookup{Get: cluster.Get{Partition: space.PartitionOf(key, count), Space: id, Key: key}}
 	}
 	if len(keys) > 0 {
-		v.router.Read(ctx, cluster.Linearizable, slices.Clone(lookups))
+		router.Read(ctx, cluster.Linearizable, slices.Clone(lookups))
 	}
 	entries := make([]space.Entry, len(keys))
 	for i, l := range lookups {
@@ -256,8 +307,8 @@ func (v *verifier) read(ctx context.Context, keys [][]byte) ([]space.Entry, erro
 }
 
 // lookUp returns the values of the rows that exist, by key.
-func (v *verifier) lookUp(ctx context.Context, keys [][]byte) (map[string][]byte, error) {
-	rows, err := v.db.Lookup(ctx, v.table, keys)
+func (db *database) lookUp(ctx context.Context, table int, keys [][]byte) (map[string][]byte, error) {
+	rows, err := db.Lookup(ctx, table, keys)
 	values := make(map[string][]byte, len(rows))
 	for _, row := range rows {
 		values[string(row.Key)] = row.Value
@@ -265,7 +316,7 @@ func (v *verifier) lookUp(ctx context.Context, keys [][]byte) (map[string][]byte
 	return values, err
 }
 
-// equal reports whether an entry matches a row. If the grid owns the table, only the entry's fields
+// equal reports whether an entry matches a row literally. If the grid owns the table, only the entry's fields
 // are compared, because the database fills in the columns that it lacks.
 func (v *verifier) equal(e *space.Entry, row []byte) bool {
 	if same := bytes.Equal(e.Value, row); e.Version == 0 || same || v.db.tables[v.table].Owner != source.OwnerGrid {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +37,7 @@ const (
 	kindPosition = "position"
 	kindSnapshot = "snapshot" // in partition 0: the source's state for the last load
 	kindDead     = "dead"
+	kindTable    = "table" // in partition 0: a tableRecord
 )
 
 // position is what a partition has of a reader.
@@ -45,6 +47,9 @@ type position struct {
 	load    uint64    // identifies the complete load that at continues; 0 if there is none
 	at      source.Position
 	loaded  []space.ID
+	// refreshes counts those that the partition has had since the load. If it is not the snapshot's, the
+	// partition may have been restored to a state from before one.
+	refreshes uint64
 }
 
 // batch holds the operations of one command for each partition, without the fence.
@@ -67,16 +72,19 @@ type writer struct {
 
 	positions []position
 	snapshot  struct {
-		load  uint64
-		state []byte
+		stored    bool // so the source may have created something in the database
+		load      uint64
+		refreshes uint64
+		state     []byte
 	}
-	dead map[string]space.ID // the keys of dead letters, with the space of the row
+	records map[space.ID]*tableRecord
+	dead    map[string]space.ID // the keys of dead letters, with the space of the row
 }
 
 // takeOver reads a reader's state, and fences earlier hosts.
 func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, error) {
 	state := r.router.State()
-	w := &writer{router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables, dead: map[string]space.ID{}}
+	w := &writer{router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables, dead: map[string]space.ID{}, records: map[space.ID]*tableRecord{}}
 	for _, t := range tables {
 		def, ok := state.Space(t.Space)
 		if !ok || def.Source.Number != w.reader {
@@ -94,8 +102,37 @@ func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, err
 	if err != nil {
 		return nil, err
 	}
-	_, err = w.commit(ctx, w.newBatch(), func(int, *position) bool { return true })
-	return w, err
+	_, err = w.commit(ctx, w.newBatch(), func(_ int, at *position) bool {
+		at.loaded = slices.DeleteFunc(at.loaded, w.released)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	return w, w.forgetReleased(ctx)
+}
+
+// released reports whether an alteration has taken a space from the reader.
+func (w *writer) released(id space.ID) bool { return !slices.Contains(w.spaces, id) }
+
+// forgetReleased removes the dead letters and the records of released spaces.
+func (w *writer) forgetReleased(ctx context.Context) error {
+	everywhere := w.partitions(func(*position) bool { return true })
+	for _, id := range slices.Compact(slices.Sorted(maps.Values(w.dead))) {
+		if w.released(id) {
+			if err := w.dropLetters(ctx, id, everywhere); err != nil {
+				return err
+			}
+		}
+	}
+	b := w.newBatch()
+	for id := range w.records {
+		if w.released(id) {
+			b.add(0, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: w.recordKey(id)})
+		}
+	}
+	_, err := w.commit(ctx, b, unchanged)
+	return err
 }
 
 // newPositions returns empty positions, each with the lowest numeric tag of its partition.
@@ -118,12 +155,18 @@ func (w *writer) recall(e *space.Entry) error {
 	case kindSnapshot:
 		state, _, _ := msgp.ReadBytes(field(e.Value, "state"))
 		w.snapshot.load, w.snapshot.state = uintField(e.Value, "load"), slices.Clone(state)
+		w.snapshot.stored, w.snapshot.refreshes = true, uintField(e.Value, "refreshes")
+	case kindTable:
+		record, err := decodeRecord(e.Value)
+		w.records[space.ID(uintField(e.Value, "space_id"))] = record
+		return err
 	case kindPosition:
 		if term := uintField(e.Value, "term"); term > w.term {
 			return &connector.SupersededError{Term: term}
 		}
 		p := &w.positions[w.partitionOf(e.Key)]
 		p.version, p.load, p.at = e.Version, uintField(e.Value, "load"), source.Position(uintField(e.Value, "at"))
+		p.refreshes = uintField(e.Value, "refreshes")
 		n, rest, _ := msgp.ReadArrayHeader(field(e.Value, "loaded"))
 		for range n {
 			var id uint64
@@ -171,12 +214,18 @@ func (w *writer) resumable() source.Position {
 			return 0
 		}
 	}
-	for i, t := range w.tables {
-		if t.Owner == source.OwnerDatabase && slices.Contains(w.unloaded(i), true) {
-			return 0
-		}
-	}
 	return from
+}
+
+// snapshotBatch returns a batch that stores w.snapshot.
+func (w *writer) snapshotBatch() *batch {
+	b := w.newBatch()
+	w.snapshot.stored = true
+	b.add(0, space.Op{
+		Code: space.OpPutRow, Space: w.state, Kind: space.KindFields, Key: w.stateKey(0, "/"+kindSnapshot),
+		Value: w.encode(map[string]any{"kind": kindSnapshot, "load": w.snapshot.load, "refreshes": w.snapshot.refreshes, "state": append([]byte{}, w.snapshot.state...)}),
+	})
+	return b
 }
 
 // unloaded reports for each partition whether it lacks a complete load of a table.
@@ -300,7 +349,7 @@ func (w *writer) commit(ctx context.Context, b *batch, change func(p int, at *po
 				loaded[i] = uint64(id)
 			}
 			fence.Code, fence.Kind = space.OpPutRow, space.KindFields
-			fence.Value = w.encode(map[string]any{"kind": kindPosition, "term": w.term, "load": at.load, "at": uint64(at.at), "loaded": loaded})
+			fence.Value = w.encode(map[string]any{"kind": kindPosition, "term": w.term, "load": at.load, "at": uint64(at.at), "loaded": loaded, "refreshes": at.refreshes})
 			if at.version == 0 {
 				fence.Mode = space.ModeInsert
 			}

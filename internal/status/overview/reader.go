@@ -10,7 +10,7 @@ import (
 // The states of a reader.
 const (
 	ReaderStarting  = "starting"  // no member has reported it yet
-	ReaderLoading   = "loading"   // it copies tables
+	ReaderLoading   = "loading"   // it copies tables, or brings spaces up to date with altered ones
 	ReaderFollowing = "following" // it applies the database's changes
 	ReaderLoaded    = "loaded"    // the grid owns all its tables, so there is nothing to follow
 	ReaderWaiting   = "waiting"   // it has failed, and is retried
@@ -41,6 +41,8 @@ type Reader struct {
 	// Reloaded says why the tables had to be loaded again, for an hour or until they are verified.
 	Reloaded string        `json:"reloaded,omitempty"`
 	Tables   []ReaderTable `json:"tables,omitempty"`
+	// Warnings are conditions that do not stop the reader, such as a column that it leaves out.
+	Warnings []string `json:"warnings,omitempty"`
 	// Position is how far the database's log has been applied, and Head where that log ends, in bytes.
 	// Head is 0 while the database does not answer.
 	Position uint64 `json:"position"`

@@ -113,10 +113,12 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 		}
 		return cmp.Or(c.Check(access.Need{Right: right, Name: cmd.Definition.Name}), deadLetters(&cmd.Definition.DeadLetter))
 	case *control.AddReader:
-		for i := range cmd.Spaces {
-			if err := c.Check(access.Need{Right: access.Own, Name: cmd.Spaces[i].Name}); err != nil {
-				return err
-			}
+		if err := c.ownsAll(cmd.Spaces); err != nil {
+			return err
+		}
+	case *control.AlterReader:
+		if err := c.ownsAll(cmd.To.Spaces); err != nil {
+			return err
 		}
 	case *control.AlterSpace:
 		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter))
@@ -128,6 +130,16 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 		return err
 	}
 	return c.has(right, name)
+}
+
+// ownsAll checks that the caller owns the spaces of a reader.
+func (c caller) ownsAll(spaces []space.Definition) error {
+	for i := range spaces {
+		if err := c.Check(access.Need{Right: access.Own, Name: spaces[i].Name}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // dropped reports whether there is no space of a number, and never will be.
@@ -163,6 +175,8 @@ func (g *Guard) describe(cmd control.Command) string {
 		about = cmd.Sink.Name
 	case *control.AddReader:
 		about = cmd.Name
+	case *control.AlterReader:
+		about = cmd.To.Name
 	case *control.AlterSink:
 		about = cmd.Name
 	}

@@ -40,7 +40,7 @@ var controlRights = map[string]access.Right{
 
 	"DrainMember": access.Operate, "RemoveMember": access.Operate, "DeclareLost": access.Operate, "RaiseLevel": access.Operate,
 	"SetSink": access.Operate, "AddSink": access.Operate, "AlterSink": access.Operate, "RemoveSink": access.Operate,
-	"AddReader": access.Operate, "RemoveReader": access.Operate, // adding also takes Own on its spaces
+	"AddReader": access.Operate, "AlterReader": access.Operate, "RemoveReader": access.Operate, // the first two also take Own on the spaces
 	"DismissMember": access.Operate, "SetScale": access.Operate, "MovePartition": access.Operate, "CancelMove": access.Operate,
 	"SetKeyEvents": access.Operate, "ScaleTo": access.Operate, "DrainLeaders": access.Operate,
 
