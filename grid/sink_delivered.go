@@ -21,8 +21,8 @@ const (
 // CheckDelivered reports whether removing a sink, or dropping some of its spaces, would discard writes.
 // It returns ErrConflict if the sink has dead letters, of the given spaces if there are any. It returns
 // ErrUnavailable if a required sink does not have all earlier writes within five seconds, or cannot list
-// its letters in another five. An optional sink may miss changes anyway, so only the letters that it
-// can list count. Writes after the call are not covered.
+// its letters in another five; each wait takes at most a third of the time that ctx has left. An optional
+// sink may miss changes anyway, so only the letters that it can list count. Writes after the call are not covered.
 func (g *Grid) CheckDelivered(ctx context.Context, sink string, spaces ...string) error {
 	if err := g.knowSink(ctx, sink); err != nil {
 		return err
@@ -30,7 +30,7 @@ func (g *Grid) CheckDelivered(ctx context.Context, sink string, spaces ...string
 	required := slices.ContainsFunc(g.router.State().Sinks, func(s cluster.Sink) bool { return s.Name == sink && s.Required })
 	var behind error
 	if required {
-		limited, cancel := context.WithTimeout(ctx, deliveredWait)
+		limited, cancel := limitDeliveredWait(ctx)
 		behind = g.FlushSink(limited, sink)
 		cancel()
 	}
@@ -52,9 +52,18 @@ func (g *Grid) CheckDelivered(ctx context.Context, sink string, spaces ...string
 	return nil
 }
 
+// limitDeliveredWait leaves a part of the caller's time for the command that follows the check.
+func limitDeliveredWait(ctx context.Context) (context.Context, context.CancelFunc) {
+	wait := deliveredWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/3)
+	}
+	return context.WithTimeout(ctx, wait)
+}
+
 // countLetters counts dead letters and the changes parked behind them, up to about countedLetters.
 func (g *Grid) countLetters(ctx context.Context, sink string, spaces []string) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, deliveredWait)
+	ctx, cancel := limitDeliveredWait(ctx)
 	defer cancel()
 	for after := (DeadLetterID{}); n < countedLetters; {
 		page, err := g.DeadLetters(ctx, sink, after, countedLetters)

@@ -184,7 +184,9 @@ func (m *migration) alterTables(change string) {
 // settle waits for the reader, which must not have needed a new load.
 func (m *migration) settle() {
 	m.Helper()
+	began := time.Now()
 	m.wait()
+	m.Logf("the reader took %v", time.Since(began))
 	all, err := m.g.Readers(m.Context())
 	if m.must(err); all[0].Reloaded != "" || len(all[0].Warnings) > 0 {
 		m.Errorf("%+v", all[0])
