@@ -21,14 +21,17 @@ func (a *app) applyCommand() *cobra.Command {
 	var flags applyFlags
 	c := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Make the spaces, users, sinks, backups and scale settings match a file",
+		Short: "Make the spaces, users, readers, sinks, backups and scale settings match a file",
 		Long: `Make the grid match a YAML file, and print what differed. The keys are the flags of
-space create, sink add, backup add and scale set. What the file leaves out stays as it is.
+space create, reader add, sink add, backup add and scale set. What the file leaves out
+stays as it is.
 
   spaces:
     orders: {key: id, index: [customer], ordered: ["customer,total"]}
   users:
     shop: {rules: ["own:orders"], password-file: shop.password}
+  readers:
+    crm: {config: {dsn: "env:CRM_DSN", tables: [{table: customers}]}}
   sinks:
     pg: {kind: postgres, required: true, config: {dsn: "env:SHOP_DSN"}}
   backups:

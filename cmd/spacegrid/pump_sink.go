@@ -32,14 +32,23 @@ starts over from a snapshot.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(a.sinkAddCommand(), a.sinkLoadCommand(), a.sinkListCommand(), a.sinkAlterCommand(), a.pumpOrderCommand(
-		"remove", "Remove a sink; the data it holds is not deleted",
-		func(ctx context.Context, g *grid.Grid, name string) error {
-			if err := notStore(g.Sinks(), name, "removed"); err != nil {
-				return err
-			}
-			return g.RemoveSink(ctx, name)
-		}))
+	c.AddCommand(a.sinkAddCommand(), a.sinkLoadCommand(), a.sinkListCommand(), a.sinkAlterCommand(), a.sinkRemoveCommand())
+	return c
+}
+
+func (a *app) sinkRemoveCommand() *cobra.Command {
+	var force bool
+	c := a.pumpOrderCommand("remove", "Remove a sink that has all writes; the data it holds is not deleted", func(ctx context.Context, g *grid.Grid, name string) error {
+		if err := notStore(g.Sinks(), name, "removed"); err != nil {
+			return err
+		}
+		var lacking error
+		if r := knownReader(g, name); r == nil || r.Sink == 0 { // a reader's sink is refused in any case
+			lacking = g.CheckDelivered(ctx, name)
+		}
+		return a.unlessUndelivered(lacking, force, func() error { return g.RemoveSink(ctx, name) })
+	})
+	c.Flags().BoolVar(&force, "force", false, forceHelp)
 	return c
 }
 

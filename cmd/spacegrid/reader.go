@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -34,7 +36,7 @@ With load: on-miss, a row is loaded when its key is first used.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(), a.readerRemoveCommand())
+	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerAlterCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(), a.readerRemoveCommand())
 	return c
 }
 
@@ -43,8 +45,9 @@ func (a *app) readerPlanCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "plan --from env:NAME TABLE...",
 		Short: "Print a reader's settings for tables of PostgreSQL",
-		Long: `Plan reads the database's catalog, and prints settings with the keys, columns and indexes of
-the tables, and the grants that the reader needs. It changes nothing, and needs no grid.`,
+		Long: `Plan reads the database's catalog, and prints settings with the keys and indexes of the
+tables. Comments name the grants that the reader needs, and the triggers and cascades that
+change rows of the grid. It changes nothing, and needs no grid.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, tables []string) error {
 			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid {
@@ -78,25 +81,63 @@ empty or absent. If anything is wrong, it lists all problems and creates nothing
 reader again with the same settings changes nothing.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			text, err := readConfig(config)
-			if err != nil || text == "" {
-				return cli.Usagef("--config takes the settings as YAML, or as @FILE: %w", cmp.Or(err, errors.New("spacegrid reader plan prints them")))
-			}
-			err = a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.AddReader(ctx, args[0], kind, text) })
+			text, err := readReaderConfig(config)
 			if err != nil {
 				return err
 			}
-			if wait {
-				return a.waitForReader(c, args[0])
+			err = a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if knownReader(g, args[0]) == nil { // adding it again needs no database
+					if err := a.showReaderNotes(ctx, g, args[0], kind, text); err != nil {
+						return err
+					}
+				}
+				return g.AddReader(ctx, args[0], kind, text)
+			})
+			if err != nil {
+				return err
 			}
-			a.Notef("reader %s is added: spacegrid reader wait %[1]s shows its progress", args[0])
-			return nil
+			return a.afterReaderChange(c, args[0], "added", wait)
 		},
 	}
 	c.Flags().StringVar(&kind, "kind", sinkkinds.Postgres, "the kind of database")
 	c.Flags().StringVar(&config, "config", "", "the settings as YAML, or @FILE")
 	c.Flags().BoolVar(&wait, "wait", false, "then wait as spacegrid reader wait does")
 	return c
+}
+
+func readReaderConfig(flag string) (string, error) {
+	text, err := readConfig(flag)
+	if err != nil || text == "" {
+		return "", cli.Usagef("--config takes the settings as YAML, or as @FILE: %w", cmp.Or(err, errors.New("spacegrid reader plan prints them")))
+	}
+	return text, nil
+}
+
+// knownReader returns nil if there is no reader of that name.
+func knownReader(g *grid.Grid, name string) *cluster.Reader {
+	known := g.Router().State().Readers
+	if at := slices.IndexFunc(known, func(r cluster.Reader) bool { return r.Name == name }); at >= 0 {
+		return &known[at]
+	}
+	return nil
+}
+
+// showReaderNotes checks settings, and warns of what the database does to the rows by itself.
+func (a *app) showReaderNotes(ctx context.Context, g *grid.Grid, name, kind, config string) error {
+	notes, err := g.CheckReader(ctx, name, kind, config)
+	for _, note := range notes {
+		a.Notef("warning: %s", cli.Printable(note))
+	}
+	return err
+}
+
+// afterReaderChange waits for a reader, or says how to. done is what has been done to it.
+func (a *app) afterReaderChange(c *cobra.Command, name, done string, wait bool) error {
+	if wait {
+		return a.waitForReader(c, name)
+	}
+	a.Notef("reader %s is %s: spacegrid reader wait %[1]s shows its progress", name, done)
+	return nil
 }
 
 func (a *app) readerWaitCommand() *cobra.Command {
@@ -204,9 +245,12 @@ func (a *app) readerVerifyCommand() *cobra.Command {
 		Use:   "verify NAME",
 		Short: "Compare a reader's tables with their spaces",
 		Long: `Verify reads every row and every entry, while both sides stay in use. It counts rows without
-an entry (missing), entries without a row (extra), and keys whose values differ. A key that
-is written during the comparison may only be counted as changing. The exit status is 5 if
-anything is missing, extra or different. It has no time limit unless --timeout is given.`,
+an entry (missing), entries without a row (extra), and keys whose values differ, and names
+the columns. Values are compared by the column's type. In a table that the grid owns, generated
+columns and those that triggers set are skipped.
+
+A key that is written during the comparison may only be counted as changing. The exit status
+is 5 if anything is missing, extra or different. It has no time limit unless --timeout is given.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var all []grid.ReaderComparison
@@ -225,8 +269,15 @@ anything is missing, extra or different. It has no time limit unless --timeout i
 				return err
 			}
 			for _, x := range all {
+				if len(x.Skipped) > 0 {
+					a.Notef("table %s: not compared, because the database computes them: the columns %q", cli.Printable(x.Table), x.Skipped)
+				}
 				if len(x.Examples) > 0 {
-					a.Notef("table %s and space %s differ, for example at the keys %q", cli.Printable(x.Table), x.Space, x.Examples)
+					where := fmt.Sprintf("at the keys %q", x.Examples)
+					if len(x.Columns) > 0 {
+						where += fmt.Sprintf("; values differ in the columns %q", x.Columns)
+					}
+					a.Notef("table %s and space %s differ, for example %s", cli.Printable(x.Table), x.Space, where)
 					err = cli.Exit(cli.ExitConflict)
 				}
 			}
@@ -242,19 +293,27 @@ func (a *app) readerRemoveCommand() *cobra.Command {
 		Short: "Remove a reader; its spaces and tables keep their data",
 		Long: `Remove stops a reader, writes what the tables of the grid still lack, and drops the reader's
 replication slot and publication. The spaces keep their entries and become ordinary spaces.
-If the database is away, the removal goes on by itself when it returns.
+If the database is away, the removal goes on by itself when it returns. It is refused
+while the reader's sink has dead letters.
 
-With --force the reader is forgotten at once. Writes that the tables lack never reach them,
+With --force the reader is forgotten in any case. Writes that the tables lack never reach them,
 and the slot stays. Drop it yourself, because it keeps the database's log for ever.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			err := a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.RemoveReader(ctx, args[0], force) })
+			err := a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				var lacking error
+				if r := knownReader(g, args[0]); r != nil && r.Sink != 0 && force {
+					lacking = g.CheckDelivered(ctx, r.Name)
+				}
+				err := a.unlessUndelivered(lacking, force, func() error { return g.RemoveReader(ctx, args[0], force) })
+				return withForceHint(err)
+			})
 			if err == nil && force {
 				a.Notef("warning: the database was not contacted: drop the reader's replication slot there, or it keeps the log for ever")
 			}
 			return err
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "do not wait for the database")
+	c.Flags().BoolVar(&force, "force", false, "do not wait for the database, and discard dead letters and other writes that the tables lack")
 	return c
 }

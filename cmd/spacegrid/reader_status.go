@@ -24,7 +24,7 @@ func (a *app) readerStatusCommand() *cobra.Command {
 		Long: `Status shows every reader, or one reader with its tables. The states are:
 
   starting    no member runs it yet
-  loading     it copies tables
+  loading     it copies tables, or brings spaces up to date with altered ones
   following   it applies the database's changes
   loaded      the grid owns all its tables, so there is nothing to follow
   waiting     it has failed, and is retried
@@ -134,5 +134,5 @@ func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 	if s.DeadLetters > 0 {
 		lines = append(lines, fmt.Sprintf("rows that cannot be entries are left out (%d); list them with: spacegrid %s", s.DeadLetters, overview.DeadLettersCommand))
 	}
-	return lines
+	return append(lines, s.Warnings...)
 }

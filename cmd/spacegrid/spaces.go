@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -319,7 +320,7 @@ func (a *app) spaceDescribeCommand() *cobra.Command {
 }
 
 func (a *app) spaceDropCommand() *cobra.Command {
-	var yes bool
+	var yes, force bool
 	c := &cobra.Command{
 		Use:   "drop NAME --yes",
 		Short: "Drop a space with all its entries",
@@ -329,10 +330,15 @@ func (a *app) spaceDropCommand() *cobra.Command {
 				return cli.Usagef("dropping %q removes all its entries for good: repeat with --yes", args[0])
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				return g.DropSpace(ctx, args[0])
+				def, err := g.Describe(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				return a.unlessUndelivered(manage.CheckSpaceDelivered(ctx, g, &def), force, func() error { return g.DropSpace(ctx, args[0]) })
 			})
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "confirm the drop")
+	c.Flags().BoolVar(&force, "force", false, forceHelp)
 	return c
 }

@@ -1,5 +1,5 @@
-// Package apply makes a grid match a file that declares spaces, users, sinks, backups and scale
-// settings.
+// Package apply makes a grid match a file that declares spaces, users, readers, sinks, backups
+// and scale settings.
 //
 // [Load] reads the file and its secrets. [NewPlan] compares it with the grid, and tries every change
 // on a copy of the control state, so that what the grid would refuse is refused before anything

@@ -24,6 +24,7 @@ type File struct {
 	spaces   []*spaceSpec
 	users    []*userSpec
 	sinks    []*sinkSpec
+	readers  []*readerSpec
 	backups  []*backupSpec
 	scale    []scaleSpec
 }
@@ -49,6 +50,7 @@ func (f *File) load() error {
 			"spaces":  named(&f.spaces, parseSpace),
 			"users":   named(&f.users, f.parseUser),
 			"sinks":   named(&f.sinks, parseSink),
+			"readers": named(&f.readers, parseReader),
 			"backups": named(&f.backups, parseBackup),
 			"scale":   f.parseScale,
 		})

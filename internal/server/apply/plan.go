@@ -24,7 +24,7 @@ const (
 // Change is one difference between the file and the grid.
 type Change struct {
 	Action  string   `json:"action"`
-	Kind    string   `json:"kind"` // space, user, sink, backup or scale
+	Kind    string   `json:"kind"` // space, user, reader, sink, backup or scale
 	Name    string   `json:"name,omitempty"`
 	Details []string `json:"details,omitempty"`
 }
@@ -73,9 +73,9 @@ func NewPlan(ctx context.Context, t Target, f *File, prune bool) (*Plan, error) 
 	if err := p.readState(ctx); err != nil {
 		return nil, err
 	}
-	// Sinks name spaces, so they are added after spaces and dropped before them. Users come before
-	// sinks and backups, so that a new grid gets its administrator while a broker or a bucket is down.
-	for _, plan := range []func(context.Context, *File) error{p.spaces, p.scale, p.users, p.sinks, p.backups, p.pruneSinks, p.pruneSpaces} {
+	// Sinks name spaces, so they are added after spaces and readers, and dropped before spaces. Users come
+	// early, so that a new grid gets its administrator while a database, a broker or a bucket is down.
+	for _, plan := range []func(context.Context, *File) error{p.spaces, p.scale, p.users, p.readers, p.sinks, p.backups, p.pruneReaders, p.pruneSinks, p.pruneSpaces} {
 		if err := plan(ctx, f); err != nil {
 			return nil, fmt.Errorf("%s: %w", f.path, err)
 		}

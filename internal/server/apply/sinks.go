@@ -85,7 +85,7 @@ func (p *planner) sink(s *sinkSpec) error {
 
 // pruneSinks spares the sinks that a file cannot declare: the store, those of readers, and those of
 // a program's own kinds.
-func (p *planner) pruneSinks(_ context.Context, f *File) error {
+func (p *planner) pruneSinks(ctx context.Context, f *File) error {
 	state := p.trial.State()
 	for _, x := range state.Sinks {
 		listed := slices.ContainsFunc(f.sinks, func(s *sinkSpec) bool { return s.Key == x.Name })
@@ -95,6 +95,9 @@ func (p *planner) pruneSinks(_ context.Context, f *File) error {
 		}
 		if err := p.need(access.Operate, ""); err != nil {
 			return err
+		}
+		if err := p.Grid.CheckDelivered(ctx, x.Name); err != nil {
+			return fmt.Errorf("drop sink %s: %w", x.Name, err)
 		}
 		err := p.control(Change{Action: Drop, Kind: "sink", Name: x.Name}, func(*cluster.State) cluster.Command { return &cluster.RemoveSink{Name: x.Name} })
 		if err != nil {

@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/encoding/yamlfile"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -220,16 +222,27 @@ func (p *planner) alterFields(d *diff, c *cluster.AlterSpace, have, want *space.
 
 // pruneSpaces spares built-in spaces, those that readers fill, and the collision journals of the
 // spaces in the file.
-func (p *planner) pruneSpaces(_ context.Context, f *File) error {
+func (p *planner) pruneSpaces(ctx context.Context, f *File) error {
 	state, kept := p.trial.State(), map[space.ID]bool{}
 	for _, s := range f.spaces {
 		def, _ := state.Space(s.Key) // the trial has created it
 		kept[def.ID], kept[def.Collisions] = true, true
 	}
+	for _, r := range f.readers {
+		for _, t := range r.tables {
+			kept[spaceID(state, t.Space)] = true
+		}
+	}
 	var unlisted []space.Definition
 	for _, def := range state.Spaces {
 		if f.sections["spaces"] && !kept[def.ID] && !builtinSpace.MatchString(def.Name) && def.Source == (space.Source{}) && p.drops("space "+def.Name) {
 			unlisted = append(unlisted, def)
+		}
+	}
+	for i := range unlisted {
+		// A space's owner may drop it without a right on sinks.
+		if err := manage.CheckSpaceDelivered(ctx, p.Grid, &unlisted[i]); err != nil && !errors.Is(err, grid.ErrDenied) {
+			return fmt.Errorf("drop space %s: %w", unlisted[i].Name, err)
 		}
 	}
 	return inDependencyOrder(unlisted, func(def space.Definition) error {

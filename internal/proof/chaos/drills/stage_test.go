@@ -215,7 +215,7 @@ func stock(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
 	t.Setenv("SHOP_DSN", db.DSN("postgres"))
 	s := start(t, 3, flags...)
 	s.run(`psql "$SHOP_DSN" -c "CREATE TABLE stock (id int PRIMARY KEY, note text); INSERT INTO stock VALUES (1, 'x')"
-		spacegrid reader add stock --config '{dsn: "env:SHOP_DSN", tables: [{table: stock}]}' --wait`)
+		spacegrid reader add stock --config '{dsn: "env:SHOP_DSN", tables: [{table: stock, columns: [{name: note}]}]}' --wait`)
 	return s, db
 }
 

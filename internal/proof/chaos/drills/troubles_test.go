@@ -189,7 +189,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	},
 	"reader-reloaded": func(t *testing.T) trouble {
 		s, _ := stock(t)
-		s.run(`psql "$SHOP_DSN" -c 'ALTER TABLE stock ALTER note TYPE text USING upper(note)'`)
+		s.run(`psql "$SHOP_DSN" -Atc "SELECT 'DROP PUBLICATION ' || pubname FROM pg_publication" | psql "$SHOP_DSN"`)
 		return trouble{s, "reader stock", nil}
 	},
 	"sink-paused": func(t *testing.T) trouble {

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// forceHelp describes the flag --force of the commands that call unlessUndelivered.
+const forceHelp = "go on although a sink lacks writes or has dead letters, and discard those"
+
+// unlessUndelivered runs a command that would discard what a sink lacks. lacking is the result of
+// Grid.CheckDelivered. It refuses the command unless that is forced, and then says what was discarded.
+func (a *app) unlessUndelivered(lacking error, force bool, run func() error) error {
+	denied := errors.Is(lacking, grid.ErrDenied) // a space's owner may drop it without a right on sinks
+	if lacking != nil && !force && !denied {
+		if errors.Is(lacking, grid.ErrUnavailable) && !errors.Is(lacking, grid.ErrConflict) {
+			return fmt.Errorf("%w; nothing was changed: try again, or discard what it lacks with --force", lacking)
+		}
+		return withForceHint(lacking)
+	}
+	if err := run(); err != nil || lacking == nil {
+		return err
+	}
+	if denied {
+		a.Notef("warning: whether the sinks had all writes was not checked, because that takes the right operate")
+	} else {
+		a.warnDiscarded(lacking)
+	}
+	return nil
+}
+
+// withForceHint names --force in a refusal for dead letters.
+func withForceHint(err error) error {
+	if refusal, ok := errors.AsType[*space.Error](err); ok && refusal.Code == space.CodeConflict {
+		return &space.Error{Code: refusal.Code, Detail: refusal.Detail, Hint: refusal.Hint + ", or discard them with --force"}
+	}
+	return err
+}
+
+// warnDiscarded tells what a forced command has discarded, without the advice of a refusal.
+func (a *app) warnDiscarded(lacking error) {
+	for line := range strings.Lines(lacking.Error()) { // one for each sink
+		fact, _, _ := strings.Cut(strings.TrimSpace(line), " (")
+		fact, _, _ = strings.Cut(fact, ";")
+		fact = fact[max(0, strings.Index(fact, "sink ")):]
+		a.Notef("warning: discarded what was not delivered: %s", cli.Printable(fact))
+	}
+}
