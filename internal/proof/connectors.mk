@@ -27,6 +27,16 @@ connectors: connectors-postgres
 connectors-postgres: ## load, follow and write behind pgbench's tables, with members and the database killed
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -count=1 -timeout 0 -v -readers.rounds=2 -readers.scale=2 $(ARGS)
 
+.PHONY: connectors-postgres-newest
+connectors: connectors-postgres-newest
+connectors-postgres-newest: ## run the tests of readers on PostgreSQL 18 from conda-forge (needs micromamba)
+	test -x $(NEWEST_POSTGRES)/bin/initdb || micromamba create --yes --quiet --prefix $(NEWEST_POSTGRES) --channel conda-forge postgresql=18
+	PATH="$(NEWEST_POSTGRES)/bin:$$PATH" $(GO) test ./reader/postgres ./internal/server/sinkkinds -count=1 $(ARGS)
+	PATH="$(NEWEST_POSTGRES)/bin:$$PATH" $(GO) test ./cmd/spacegrid -count=1 -run '^TestScripts$$/^reader' $(ARGS)
+
+# Under root the server runs as another user, who must be able to read this directory.
+NEWEST_POSTGRES ?= $(CURDIR)/bin/postgresql-18
+
 connectors-postgres-bench: ## measure a reader's first load, the delay of a followed change, and the memory of a load
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FirstLoad -benchtime 1x -readers.scale=10 $(ARGS)
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench FollowLatency -benchtime 2000x $(ARGS)
