@@ -69,7 +69,7 @@ func TestCheckNamesEverything(t *testing.T) {
 	_, _, err := f.open(f.dsn+" user=weak", `tables: [{table: keyless}, {table: odd}, {table: seen}, {table: anonymous}, {table: fleeting},
   {table: deferred}, {table: loose, key: [n]}, {table: parent}, {table: private}, {table: Missing},
   {table: written, owner: grid, where: nonsense, indexes: [{fields: [x]}]}, {table: public.written, space: again}]`).Check(t.Context())
-	f.wantError(err, "keyless has no primary key", "type pair", "seen is a view", "ALTER TABLE anonymous REPLICA IDENTITY FULL",
+	f.wantError(err, "keyless has no primary key", "type pair", "seen is a view", "ALTER TABLE anonymous REPLICA IDENTITY USING INDEX",
 		"ALTER TABLE fleeting SET LOGGED", "table deferred is deferrable", "loose has no unique index", "child inherits", "BYPASSRLS",
 		"Missing does not exist", `column "nonsense"`, "index x", "written is listed twice", "ALTER ROLE weak REPLICATION",
 		"GRANT CREATE ON DATABASE", "does not own table anonymous", `GRANT SELECT ON "public"."anonymous" TO weak`,
@@ -124,7 +124,8 @@ tables:
 	m := f.load(db).follow()
 	m.expect(`DELETE FROM "Order items" WHERE id = 1`, "delete 0/1")
 	f.exec("ALTER PUBLICATION spacegrid SET (publish = 'insert')")
-	f.wantError(m.end(), "lacks changes to table Order items")
+	m.end()
+	f.wantError(m.follow().end(), "lacks changes to table Order items")
 	if f.must(db.Remove(t.Context())); f.number(createdQuery) != 1 {
 		t.Error("Remove must drop the slot, and keep a publication that is not the reader's")
 	}

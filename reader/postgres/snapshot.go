@@ -50,11 +50,15 @@ func (db *database) Snapshot(ctx context.Context, restart bool) (source.Snapshot
 // beginAtNewSlot replaces the publication and the slot, and begins in the slot's snapshot.
 func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 	// The tables are checked first: publishing one without a replica identity makes its updates fail.
-	tables, err := db.describeTables(ctx, s.conn, anyTable)
+	tables, err := db.describeTables(ctx, s.conn, describeCurrent, anyTable)
 	if err != nil {
 		return err
 	}
 	if err := db.checkPublication(ctx, tables); err != nil {
+		return err
+	}
+	host, err := db.describeServer(ctx)
+	if err != nil {
 		return err
 	}
 	stream, err := db.connectReplication(ctx)
@@ -70,7 +74,7 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 		return err
 	}
 	if db.config.Publication == "" {
-		if _, err := s.conn.Exec(ctx, limitLockWait+createPublication(db.slot, tables)); err != nil {
+		if _, err := s.conn.Exec(ctx, limitLockWait+host.createPublication(db.slot, tables)); err != nil {
 			return fmt.Errorf("create publication %s, which waits for DDL and VACUUM on its tables: %w", db.slot, err)
 		}
 	}
@@ -105,7 +109,7 @@ func (s *snapshot) begin(ctx context.Context, db *database, exported string) (er
 	if _, err := s.conn.Exec(ctx, sql+limitLockWait+beginReading(s.conn.PgConn())); err != nil {
 		return fmt.Errorf("begin a snapshot: %w", err)
 	}
-	if s.tables, err = db.describeTables(ctx, s.conn, anyTable); err != nil {
+	if s.tables, err = db.describeTables(ctx, s.conn, describeCurrent, anyTable); err != nil {
 		return err
 	}
 	for _, t := range s.tables {
