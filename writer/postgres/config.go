@@ -101,6 +101,9 @@ type Config struct {
 	// reader loads, or "" for all. An ordered writer overwrites no other row with a new entry. It also follows dropped
 	// columns, and a change of its settings needs no resync, because it has only ever written what clients changed.
 	Where func(space string) string
+	// Definition returns that of a space, or nil if it is unknown. With Where, a space that the reader has gained then needs
+	// no resync either. It may be nil.
+	Definition func(space.ID) *space.Definition
 	// CheckOnly leaves the making of tables to the operator. Otherwise missing
 	// tables are created; existing ones are never altered.
 	CheckOnly bool

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // Mapping gives a space a table of its own. A row is an entry; its key is the
@@ -138,13 +139,25 @@ func (m *Mapping) Validate() error {
 	return err
 }
 
+// tableName reads the name of the table, and reports whether it is one. That of an existing table may be quoted, as for a reader.
+func (m *Mapping) tableName() (name tableName, ok bool) {
+	name = parseTable(m.Table)
+	ok = !strings.Contains(name.table, ".")
+	if m.Existing && strings.Contains(m.Table, `"`) {
+		parts, err := pgtable.ParseName(m.Table)
+		parts = append([]string{"", ""}, parts...)
+		name, ok = tableName{parts[len(parts)-2], parts[len(parts)-1]}, err == nil
+	}
+	return name, ok && nameOK(name.table) && (name.schema == "" || nameOK(name.schema))
+}
+
 // layout returns the table of a mapping, or an error with all that is wrong. The layout of an
 // existing table is incomplete until bind.
 func (m *Mapping) layout(sink int16) (*layout, error) {
 	var problems []string
 	bad := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
-	name := parseTable(m.Table)
-	if m.Space == "" || !nameOK(name.table) || strings.Contains(name.table, ".") || name.schema != "" && !nameOK(name.schema) {
+	name, named := m.tableName()
+	if m.Space == "" || !named {
 		bad("it needs the name of a space and of a table, not %q", m.Table)
 	}
 	l := &layout{table: name, sink: sink, foreignRows: cmp.Or(m.ForeignRows, foreignWarn)}

@@ -215,13 +215,28 @@ func (o *orderedSession) writeItems(items []item) error {
 func (o *orderedSession) makeSteps(txns []*transaction, refusals map[datapump.LetterID]string) error {
 	for _, t := range txns {
 		for _, x := range t.items {
-			if o.known[place{x.partition, x.change.Space}] == nil {
-				return &datapump.PartitionError{Partition: x.partition, Err: datapump.ErrNewSpace}
+			if err := o.learnSpace(place{x.partition, x.change.Space}); err != nil {
+				return err
 			}
 		}
 		t.steps = o.stepsOf(t.items, refusals)
 	}
 	return nil
+}
+
+// learnSpace makes sure that the sink knows a space. A reader's sink may have passed the definition under its earlier settings.
+// It has missed nothing else, because clients write only after the table is loaded.
+func (o *orderedSession) learnSpace(at place) error {
+	if o.known[at] != nil {
+		return nil
+	}
+	if o.w.adoptsSettings() && o.w.cfg.Definition != nil {
+		if def := o.w.cfg.Definition(at.space); def != nil && o.mapped[def.Name] != nil {
+			o.known[at] = o.mapped[def.Name]
+			return o.putSpace(at.partition, def, o.known[at])
+		}
+	}
+	return &datapump.PartitionError{Partition: at.partition, Err: datapump.ErrNewSpace}
 }
 
 // aheadSet has the changes beyond the watermarks that are written already: the last parts of two-phase commits. They are

@@ -224,7 +224,7 @@ func openPostgres(_ context.Context, from grid.SinkSettings) (datapump.Sink, err
 	c := s.writer()
 	c.Name, c.Partitions, c.Logger, c.OnSetBack = from.Name, from.Partitions, from.Logger, from.Refence
 	if c.Ordered = from.Ordered; from.ReaderConfig != nil {
-		c.Where = readerWhere(from.ReaderConfig)
+		c.Where, c.Definition = readerWhere(from.ReaderConfig), from.Definition
 	}
 	if c.Content, err = contentOf(from.Spaces, s.Filter); err != nil {
 		return nil, err

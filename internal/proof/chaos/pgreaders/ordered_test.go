@@ -282,6 +282,17 @@ func TestFieldWithoutAColumnIsReported(t *testing.T) {
 	s.expect("SELECT sum(n) FROM orders", "(3)")
 }
 
+// A reader gains a table without a resync, which would overwrite what the database has changed in the others.
+func TestAddedTableNeedsNoResync(t *testing.T) {
+	s := openShop(t, shopTables, "customers")
+	s.exec("UPDATE customers SET n = 7")
+	s.cli("reader", "alter", "shop", "--wait", "--config", "{dsn: 'env:"+dsnEnv+"', tables: [{table: customers, owner: grid}, {table: orders, owner: grid}]}")
+	for id := 1; id <= 100; id++ {
+		s.commit(set("orders", id, "n", 1))
+	}
+	s.expect("SELECT (SELECT sum(n) FROM customers), sum(n) FROM orders", "(700,100)")
+}
+
 // A mapping with listed columns writes a key that is always generated, and whatever stops a sink is shown in the database's words.
 func TestSinkSaysWhyItIsStuck(t *testing.T) {
 	s := openShop(t, shopTables+`CREATE TABLE mine (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n integer,
