@@ -176,7 +176,7 @@ var impureCalls = map[string][]string{
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
 	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "direct_api.go", "follower_read.go", "node_service.go", "placement.go",
-	"scatter.go", "unlogged.go", "snapshot_read.go", "structure_read.go", "view_member.go",
+	"scatter.go", "sink_scope.go", "unlogged.go", "snapshot_read.go", "structure_read.go", "view_member.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.
