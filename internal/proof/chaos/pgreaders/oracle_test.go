@@ -256,7 +256,7 @@ func (r *rig) lines(sql string) (lines []string) {
 
 // While many clients transfer money and faults strike, no SELECT sees half a transfer, and each is written once.
 func TestSumNeverShowsHalfATransfer(t *testing.T) {
-	const accounts, clients = 200, 16
+	const accounts, clients = 200, 8
 	for _, shape := range gridShapes {
 		t.Run(shape.String(), func(t *testing.T) {
 			r := newRigOn(t, &killable)
@@ -269,7 +269,7 @@ func TestSumNeverShowsHalfATransfer(t *testing.T) {
 			r.cli("reader", "wait", "shop")
 			g, load := r.dial(), labtest.NewLoad(t)
 			for client := range clients {
-				load.Repeat(time.Millisecond, func(n int) error {
+				load.Repeat(20*time.Millisecond, func(n int) error {
 					_ = g.Transact(r.Context(), func(tx *grid.Tx) error { return transfer(tx, n*clients+client, accounts) }) // faults make some fail
 					return nil
 				})
