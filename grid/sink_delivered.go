@@ -45,11 +45,19 @@ func (g *Grid) CheckDelivered(ctx context.Context, sink string, spaces ...string
 	case errors.Is(failed, ErrDenied), errors.Is(failed, ErrLogin):
 		return failed
 	case behind != nil:
-		return fmt.Errorf("%w: sink %s has not received all writes; spacegrid pump status %[2]s shows why", ErrUnavailable, sink)
+		return sinkUnavailable(sink, "has not received all writes")
 	case unlisted != nil && required:
-		return fmt.Errorf("%w: sink %s cannot list its dead letters; spacegrid pump status %[2]s shows why", ErrUnavailable, sink)
+		return sinkUnavailable(sink, "cannot list its dead letters")
 	}
 	return nil
+}
+
+// sinkUnavailable returns an error that matches ErrUnavailable, without that one's advice about leaders.
+func sinkUnavailable(sink, problem string) error {
+	return &space.Error{
+		Code: space.CodeUnreachable, Detail: "sink " + sink + " " + problem,
+		Hint: fmt.Sprintf("nothing was changed; see spacegrid pump status %s, and let it deliver its writes", sink),
+	}
 }
 
 // limitDeliveredWait leaves a part of the caller's time for the command that follows the check.

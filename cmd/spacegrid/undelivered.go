@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
@@ -18,9 +17,6 @@ const forceHelp = "go on although a sink lacks writes or has dead letters, and d
 func (a *app) unlessUndelivered(lacking error, force bool, run func() error) error {
 	denied := errors.Is(lacking, grid.ErrDenied) // a space's owner may drop it without a right on sinks
 	if lacking != nil && !force && !denied {
-		if errors.Is(lacking, grid.ErrUnavailable) && !errors.Is(lacking, grid.ErrConflict) {
-			return fmt.Errorf("%w; nothing was changed: try again, or discard what it lacks with --force", lacking)
-		}
 		return withForceHint(lacking)
 	}
 	if err := run(); err != nil || lacking == nil {
@@ -34,9 +30,9 @@ func (a *app) unlessUndelivered(lacking error, force bool, run func() error) err
 	return nil
 }
 
-// withForceHint names --force in a refusal for dead letters.
+// withForceHint names --force in a refusal of Grid.CheckDelivered.
 func withForceHint(err error) error {
-	if refusal, ok := errors.AsType[*space.Error](err); ok && refusal.Code == space.CodeConflict {
+	if refusal, ok := errors.AsType[*space.Error](err); ok && (refusal.Code == space.CodeConflict || refusal.Code == space.CodeUnreachable) {
 		return &space.Error{Code: refusal.Code, Detail: refusal.Detail, Hint: refusal.Hint + ", or discard them with --force"}
 	}
 	return err
@@ -46,7 +42,6 @@ func withForceHint(err error) error {
 func (a *app) warnDiscarded(lacking error) {
 	for line := range strings.Lines(lacking.Error()) { // one for each sink
 		fact, _, _ := strings.Cut(strings.TrimSpace(line), " (")
-		fact, _, _ = strings.Cut(fact, ";")
 		fact = fact[max(0, strings.Index(fact, "sink ")):]
 		a.Notef("warning: discarded what was not delivered: %s", cli.Printable(fact))
 	}

@@ -38,7 +38,8 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 		if t == nil || t.stamp != stamp {
 			if t, err = db.describeAgain(ctx, i); ctx.Err() != nil {
 				return nil, ctx.Err()
-			} else if err != nil {
+			}
+			if err != nil {
 				layouts[i].Warnings = strings.Split(err.Error(), "\n")
 				continue
 			}

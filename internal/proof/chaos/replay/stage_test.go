@@ -86,7 +86,7 @@ func startStage(t *testing.T, l layout) *stage {
 		s.level = labtest.Dial(t, s.lab.Connect).Router().State().Level
 	}
 	if l.archive != "" { // the writer of this sink does not run
-		s.cli("sink", "remove", "archive", "--addr", first.Addr())
+		s.cli("sink", "remove", "archive", "--force", "--addr", first.Addr())
 	}
 	s.databases = filter([]database{partitioned, together, partitioned, replicated, partitioned, limited, eventual}, func(db database) bool {
 		return db.level <= s.level && (db != eventual || !l.faults) // its writes may be lost with a member
