@@ -97,6 +97,9 @@ func TestSequenceOfFiles(t *testing.T) {
 
 			{true, "spaces:\nscale: {moves: manual}", ""},
 			{true, "spaces: {carts: {}, failed: {}, jobs: {ordered: b, field: [a:string, b]}}", "alter space jobs: add ordered b; drop index b; drop ordered a,c; drop field c"},
+			{true, "sinks: {}", "sink w has not received all writes"},
+			{true, "spaces: {carts: {}}", "sink w has not received all writes"},
+			{false, `sinks: {w: {kind: writer, required: no, config: "address: 127.0.0.1:2"}}`, "alter sink w: required true -> false"},
 			{true, "spaces: {carts: {}}\nsinks: {}", "drop sink w | drop space jobs: with all its entries | drop space failed: with all its entries"},
 			{true, "spaces: {}", "drop space carts: with all its entries | drop space carts-collisions: with all its entries"},
 		} {
