@@ -83,6 +83,7 @@ func (o *batchOutbox) reset() {
 func (o *batchOutbox) pack(b *Batch, first int, joint bool) {
 	var c *cluster.Call
 	bytes, round := 0, 0
+	together := 0 // where the operations that take effect together begin in c
 	for i := first; i > 0; i = b.links[i-1].next {
 		x := &b.links[i-1]
 		if !x.joined {
@@ -96,9 +97,15 @@ func (o *batchOutbox) pack(b *Batch, first int, joint bool) {
 				o.rounds[round] = append(o.rounds[round], c)
 				bytes, round = 0, round+1
 			}
-			bytes += size
+			if bytes += size; !b.atomic {
+				together = len(c.Ops)
+			}
 		}
 		b.assign(c, i-1)
+		ends := x.next == 0 || !b.atomic && !b.links[x.next-1].joined
+		if ends && len(c.Ops)-together > 1 && b.g.router.State().Level >= space.LevelOrdered {
+			placeTogether(c.Ops[together:])
+		}
 	}
 }
 

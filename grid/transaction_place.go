@@ -1,29 +1,27 @@
 package grid
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
+)
 
 // A commit has one write for each entry, grouped by partition. An ordered sink repeats them in the order in which the
 // transaction made them, so each carries its place.
 
-// placeWrite numbers a write before it is buffered. An entry keeps the place of its first write, because later writes
-// of other entries may refer to it.
+// placeWrite numbers a write before it is buffered.
 func (tx *Tx) placeWrite(x *txEntry) {
-	if x.written && x.present {
-		return
+	switch tx.writes++; {
+	case !x.written:
+		x.place = order.Place{Write: tx.writes}
+	case !x.present:
+		x.place.AddWrite(tx.writes)
 	}
-	if x.written && x.place.Deleted == 0 {
-		x.place.Deleted = x.place.Write
-	}
-	tx.writes++
-	x.place.Write = tx.writes
 }
 
-// placeRemoval numbers a removal. An entry that was removed and written before keeps the place of its first removal.
+// placeRemoval numbers a removal.
 func (tx *Tx) placeRemoval(x *txEntry) {
 	tx.writes++
-	if x.place.Write = tx.writes; x.place.Deleted != 0 {
-		x.place.Write, x.place.Deleted = x.place.Deleted, 0
-	}
+	x.place.AddRemoval(tx.writes)
 }
 
 // sendsPlaces reports whether all members can read the places of writes.
@@ -41,6 +39,22 @@ func (x *txEntry) setPlace(ops []space.Op, placed bool) {
 		if placed && opWrites(ops[i]) && len(ops[i].Key) > 0 {
 			ops[i].Place = x.place
 			ops[i].Place.Write = max(x.place.Write, 1) // operations on structures are not numbered
+		}
+	}
+}
+
+// placeTogether numbers the writes among ops from 1, if there are several. That makes them one transaction for an ordered
+// sink, also in a command that they share with other operations.
+func placeTogether(ops []space.Op) {
+	var first *space.Op
+	writes := uint32(0)
+	for i := range ops {
+		if o := &ops[i]; opWrites(*o) && len(o.Key) > 0 {
+			if writes++; writes == 1 {
+				first = o
+			} else {
+				first.Place.Write, o.Place.Write = 1, writes
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package resp
 import (
 	"cmp"
 	"errors"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"slices"
 	"time"
 
@@ -45,8 +46,9 @@ type txnOverlay struct {
 
 	defs    map[space.ID]*space.Definition
 	copies  map[entryKey]*entryCopy
-	order   []*entryCopy // in order of first access
+	order   []*entryCopy // in order of first access, until finish
 	results []opOutcome
+	writes  uint32 // operations that have written or removed an entry
 	// failed is the error that prevents the overlay from committing, such as a failed read.
 	failed error
 	// errorReplies are the error replies so far. They are counted only if the transaction commits.
@@ -83,6 +85,9 @@ type entryCopy struct {
 	// bits is the value after a change of bits. If bitsChanged is set, it is newer than that of the private partition.
 	bits        []byte
 	bitsChanged bool
+	// place orders the entry's net write among those of the transaction. removed says that the last one was a removal.
+	place   order.Place
+	removed bool
 }
 
 // opOutcome is the result or the error of one operation.
@@ -175,19 +180,34 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 		return r, nil
 	}
 	ov.writeBackBits(ov.copies[at])
+	last := ov.scratch.Changelog().Last()
 	r, err := ov.executeAny(ov.copies[at], op)
 	if err == nil && ov.copies[at] == nil {
 		ov.add(at, &entryCopy{})
 	}
 	if c := ov.copies[at]; c != nil {
-		e, _ := ov.scratch.Get(c.space, c.key)
+		e, code := ov.scratch.Get(c.space, c.key)
 		peak := max(c.peak, len(c.found.Value), len(e.Value))
 		ov.held, c.peak = ov.held+peak-c.peak, peak
 		if err == nil && changesBits(&op) {
 			c.bits = e.Value
 		}
+		if ov.scratch.Changelog().Last() != last {
+			ov.place(c, code != space.OK)
+		}
 	}
 	return r, err
+}
+
+// place numbers a write or a removal.
+func (ov *txnOverlay) place(c *entryCopy, removed bool) {
+	switch ov.writes++; {
+	case removed:
+		c.place.AddRemoval(ov.writes)
+	case c.removed || c.place.Write == 0:
+		c.place.AddWrite(ov.writes)
+	}
+	c.removed = removed
 }
 
 // apply runs one operation on the private partition.
@@ -303,9 +323,24 @@ func (ov *txnOverlay) checkWatch(w watchedKey) error {
 	return nil
 }
 
-// finish passes the overlay's changes to the transaction.
+// finish passes the overlay's changes to the transaction, in the order in which they were made, which an ordered sink
+// repeats. A hash that was deleted and written again is deleted first, so that it becomes a new row.
 func (ov *txnOverlay) finish() error {
+	var recreated []*entryCopy
 	for _, c := range ov.order {
+		if c.place.Deleted != 0 && c.exists && c.structure == 0 && c.found.Kind == space.KindFields {
+			recreated = append(recreated, c)
+		}
+	}
+	slices.SortFunc(recreated, func(a, b *entryCopy) int { return cmp.Compare(a.place.Deleted, b.place.Deleted) })
+	slices.SortStableFunc(ov.order, func(a, b *entryCopy) int { return cmp.Compare(a.place.Write, b.place.Write) })
+	for _, c := range ov.order {
+		for ; len(recreated) > 0 && recreated[0].place.Deleted < c.place.Write; recreated = recreated[1:] {
+			if _, err := ov.tx.Delete(recreated[0].name, recreated[0].key); err != nil {
+				return err
+			}
+			recreated[0].exists = false
+		}
 		if err := ov.passOn(c); err != nil {
 			return err
 		}

@@ -191,7 +191,7 @@ func (p *Partition) applyOps(c *Command) Reply {
 		}
 	}
 	if code == OK {
-		p.prep.apart = c.apart()
+		p.prep.apart = c.apart() && !p.prep.several
 		p.install()
 	} else {
 		p.prep.discard(len(c.Ops), failed)
@@ -223,9 +223,7 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 	if labelled {
 		p.labelEffects(c)
 	}
-	if p.stamped() {
-		p.placeEffects(c)
-	}
+	p.prep.several = p.stamped() && p.placeEffects(c)
 	return OK, -1
 }
 

@@ -1,6 +1,10 @@
 package space
 
-import "github.com/spacegrid/spacegrid/internal/encoding/order"
+import (
+	"math"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
+)
 
 // From LevelOrdered on, a leader stamps the commands that concern an ordered sink. Apply decides nothing by a stamp. It
 // copies it into a mark on each change of the command, together with the place of the write, and a prepared
@@ -49,17 +53,86 @@ func (p *Partition) appendMark(extra []byte, at order.Place) []byte {
 	return p.prep.marked
 }
 
-// placeEffects passes the places of a prepared command's writes to their entries.
-func (p *Partition) placeEffects(c *Command) {
+// placeEffects gives the entries of a prepared command the places of their writes. It reports whether the command has a
+// transaction of several writes.
+//
+// The writes of an Independent command are transactions of their own, except those that a client has numbered from 1. They
+// are placed by their index. A transaction is numbered by the index of its first write.
+func (p *Partition) placeEffects(c *Command) (several bool) {
+	writes, start := p.prep.writes[:0], 0
 	for i := range c.Ops {
 		o := &c.Ops[i]
-		if o.Place.Write == 0 || p.prep.results[i].Code != OK {
+		if o.Place.Write == 1 || o.Place.Write == 0 && o.writesRow() {
+			start = i
+		}
+		if o.Place.Write == 0 && (!c.Independent || !o.writesRow()) || p.prep.results[i].Code != OK {
 			continue
 		}
 		if x := p.prep.find(p.space(o.Space), o.Key); x != nil {
-			x.place = o.Place
+			at := o.Place
+			if c.Independent {
+				at = order.Place{Txn: uint32(start), Write: uint32(i + 1)}
+			}
+			writes = append(writes, placedWrite{effect: x, txn: x.addPlace(o, at)})
 		}
 	}
+	if c.Independent {
+		several = joinTransactions(writes)
+	}
+	clear(writes)
+	p.prep.writes = writes
+	return several
+}
+
+// placedWrite is a write of the command that is being applied.
+type placedWrite struct {
+	effect *effect
+	txn    txnRange
+}
+
+// txnRange is a transaction of a command, and the first of those before it that it cannot be separated from.
+type txnRange struct{ first, own uint32 }
+
+// writesRow reports whether an operation can change the value of the entry under its key.
+func (o *Op) writesRow() bool { return o.Code == OpWrite || o.Code == OpChange || o.Code == OpTake }
+
+// addPlace records a write. An entry has one change for all writes of a command, so their transactions are inseparable,
+// unless each is only an update of this entry.
+func (e *effect) addPlace(o *Op, at order.Place) txnRange {
+	txn, removes := txnRange{at.Txn, at.Txn}, o.Code == OpTake
+	e.inseparable = e.inseparable || removes || o.Place.Write != 0
+	switch {
+	case e.place.Write == 0:
+		e.place = at
+	case removes:
+		e.place.AddRemoval(at.Write)
+	case e.removedLast:
+		e.place.AddWrite(at.Write)
+	}
+	if e.removedLast = removes; e.inseparable {
+		txn.first = e.place.Txn
+	}
+	return txn
+}
+
+// joinTransactions gives inseparable transactions, and those between them, the number of the first. It reports whether any
+// transaction then has several writes.
+func joinTransactions(writes []placedWrite) (several bool) {
+	first := uint32(math.MaxUint32)
+	for i := len(writes) - 1; i >= 0; i-- {
+		w := &writes[i]
+		several = several || w.txn.own >= first
+		first = min(first, w.txn.first)
+		w.txn.first = first
+	}
+	for i := range writes {
+		w := &writes[i]
+		if i > 0 && w.txn.first <= writes[i-1].txn.own {
+			w.txn.first = writes[i-1].txn.first
+		}
+		w.effect.place.Txn = min(w.effect.place.Txn, w.txn.first)
+	}
+	return several
 }
 
 func (d *decoder) stamp() order.Stamp {

@@ -17,7 +17,7 @@ func (p *Partition) writePlainly(c *Command, results []Result) bool {
 		return false
 	}
 	for i := range c.Ops {
-		if !c.Ops[i].plain() {
+		if !c.Ops[i].plain() || c.Ops[i].Place.Write != 0 && p.stamped() {
 			return false
 		}
 	}

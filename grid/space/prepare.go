@@ -44,6 +44,9 @@ type prepared struct {
 	validated bool
 	// apart marks the changes of the command: see Change.Apart.
 	apart bool
+	// several says that a stamped command has a transaction of several writes. writes is the scratch space of placeEffects.
+	several bool
+	writes  []placedWrite
 	// peeks says that nothing of a stored entry is used once it is replaced, so that it may be
 	// written over in place.
 	peeks bool
@@ -80,6 +83,8 @@ type effect struct {
 	token    Token  // of that claim, once installed
 	label    *Label // for its change; may be nil
 	place    order.Place
+	// removedLast says that the last write with a place was a removal. For inseparable, see addPlace.
+	removedLast, inseparable bool
 
 	replaced  bool          // the command has overwritten or removed the stored value
 	elements  *elementEdits // if it has changed the elements of the structure that it leaves

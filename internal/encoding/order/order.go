@@ -69,6 +69,14 @@ type Place struct {
 	Deleted uint32
 }
 
+// AddWrite records a write with the given number. It must be the first one, or follow a removal. Other writes leave the
+// place as it is, because writes of other entries may have referred to the entry meanwhile.
+func (p *Place) AddWrite(number uint32) { p.Write, p.Deleted = number, cmp.Or(p.Deleted, p.Write) }
+
+// AddRemoval records a removal with the given number. An entry that was removed and written before keeps the place of
+// its first removal.
+func (p *Place) AddRemoval(number uint32) { p.Write, p.Deleted = cmp.Or(p.Deleted, number), 0 }
+
 // Append appends the binary form of p, which [ReadPlace] reads.
 func (p Place) Append(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.Txn)), uint64(p.Write)), uint64(p.Deleted))
