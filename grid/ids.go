@@ -36,6 +36,9 @@ func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
 // NextID is [Space.NextID] in a transaction or a handler. The id is not part of the transaction: an attempt that
 // aborts leaves a gap, and the next attempt gets another id.
 func (v TxSpace[T]) NextID() (int64, error) {
+	if err := v.s.checkOpen(); err != nil {
+		return 0, err
+	}
 	ctx := v.tx.ctx
 	if v.tx.local() {
 		ctx = access.With(ctx, nil) // a handler has the member's rights

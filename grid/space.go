@@ -126,7 +126,7 @@ func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
 // Update is an optimistic read-modify-write. It reads a value, calls change on it and writes it
 // back, and retries from the start if the entry was written in between. An error from change aborts
 // it. Stored fields that T does not have are preserved, including those in nested structs, maps and
-// slices. So are the fields that change leaves as they are: one that was null or absent does not become zero.
+// slices. So are the fields that change leaves as they are: one that was null does not become zero.
 //
 // The lease restarts, with the space's default or the value of T's lease field. Use
 // [Space.UpdateWith] to keep it.

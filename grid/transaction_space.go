@@ -45,7 +45,7 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 }
 
 // Write writes a value under its key. If the transaction has read that entry, by key or by filter,
-// stored fields that T does not have are preserved, and so are null or absent fields that are still zero.
+// stored fields that T does not have are preserved, and so are null fields that are still zero.
 // To drop them, delete the entry first. The lease restarts, as with [Space.Write].
 func (v TxSpace[T]) Write(value T) error { return v.WriteWith(value) }
 

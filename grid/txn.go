@@ -59,5 +59,8 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	return tx.writeTyped(def, nil, &c, e, false)
+	if def.Source.Number == 0 {
+		return tx.writeTyped(def, nil, &c, e, false)
+	}
+	return tx.writeTyped(def, def, &c, e, false)
 }

@@ -80,7 +80,11 @@ func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
 // converts the result to the declared types, and rejects it if T could not decode that. The merge comes first,
 // because the zero that stands for a null may not fit its declared type.
 func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ Entry, err error) {
-	if stored != nil {
+	switch {
+	case stored == nil:
+	case current != nil && current.Source.Number != 0:
+		e.Value, err = c.Plan.MergeRow(stored, e.Value)
+	default:
 		e.Value, err = c.Plan.Merge(stored, e.Value)
 	}
 	if err != nil || current == nil || len(current.Fields) == 0 {

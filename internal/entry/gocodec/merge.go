@@ -10,16 +10,32 @@ import (
 
 // Merge returns stored with the changes that a program has made to it. fresh is the encoding of a value of the
 // plan's type that was read from stored. Both are canonical. At any depth, the fields that the type lacks stay,
-// and so does what the program has not changed: a null or absent field does not become a zero. The result may be
-// fresh itself.
+// and so does what the program has not changed: a null does not become a zero. Absent fields are filled in. The result may
+// be fresh itself.
 //
 // Elements of lists have no identity. One that is unchanged keeps its extra fields wherever it has
 // moved; a changed one takes those of the element that was in its position, unless that has moved.
-func (p *Plan) Merge(stored, fresh []byte) ([]byte, error) {
+func (p *Plan) Merge(stored, fresh []byte) ([]byte, error) { return p.merge(stored, fresh, fillAbsent) }
+
+// MergeRow is Merge for the row of a table. An absent field that is still zero stays absent, because its column has a
+// default or is NULL.
+func (p *Plan) MergeRow(stored, fresh []byte) ([]byte, error) {
+	return p.merge(stored, fresh, keepAbsent)
+}
+
+// absentRule says what becomes of a field that the stored value lacks and the program has left at zero.
+type absentRule bool
+
+const (
+	fillAbsent absentRule = false
+	keepAbsent absentRule = true
+)
+
+func (p *Plan) merge(stored, fresh []byte, absent absentRule) ([]byte, error) {
 	if _, lossy := p.loses(stored); !lossy {
 		return fresh, nil
 	}
-	merged, failed := canonical(nil, p.appendMerged(nil, stored, fresh))
+	merged, failed := canonical(nil, p.appendMerged(nil, stored, fresh, absent))
 	return merged, failed.err()
 }
 
@@ -52,18 +68,18 @@ func (p *Plan) fieldAt(key []byte, next *[]*structField) *structField {
 	return p.field(name, next)
 }
 
-func (p *Plan) appendMerged(dst, stored, fresh []byte) []byte {
+func (p *Plan) appendMerged(dst, stored, fresh []byte, absent absentRule) []byte {
 	switch inner := p.direct(); {
 	case bytes.Equal(stored, fresh):
 	case inner.mergesAs(msgp.Map, stored) && inner.mergesAs(msgp.Map, fresh):
-		return inner.appendMergedMap(dst, stored, fresh)
+		return inner.appendMergedMap(dst, stored, fresh, absent)
 	case inner.mergesAs(msgp.Array, stored) && inner.mergesAs(msgp.Array, fresh):
-		return inner.appendMergedList(dst, stored, fresh)
+		return inner.appendMergedList(dst, stored, fresh, absent)
 	}
 	return append(dst, p.mergedValue(stored, fresh)...)
 }
 
-func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
+func (p *Plan) appendMergedMap(dst, stored, fresh []byte, absent absentRule) []byte {
 	before := map[string][]byte{}
 	var body []byte
 	n, next := 0, p.sorted
@@ -77,14 +93,14 @@ func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
 	next = p.sorted
 	for key, value := range pairsOf(fresh) {
 		part, old := p.partAt(key, &next), before[string(key)]
-		if old == nil && p.record() && part.isZero(value) {
+		if absent == keepAbsent && old == nil && p.record() && part.isZero(value) {
 			continue
 		}
-		body, n = part.appendMerged(append(body, key...), old, value), n+1
+		body, n = part.appendMerged(append(body, key...), old, value, absent), n+1
 		delete(before, string(key))
 	}
 	for key, value := range before {
-		if kept := p.keptOfOmitted([]byte(key), value); kept != nil {
+		if kept := p.keptOfOmitted([]byte(key), value, absent); kept != nil {
 			body, n = append(append(body, key...), kept...), n+1
 		}
 	}
@@ -93,7 +109,7 @@ func (p *Plan) appendMergedMap(dst, stored, fresh []byte) []byte {
 
 // keptOfOmitted returns what stays of a stored field that omitempty has left out, or nil. That is all of it if
 // it was empty already, and otherwise the extra fields of a struct. An alias is only read, so it never stays.
-func (p *Plan) keptOfOmitted(key, stored []byte) []byte {
+func (p *Plan) keptOfOmitted(key, stored []byte, absent absentRule) []byte {
 	at := slices.IndexFunc(p.listed, func(f *structField) bool { return bytes.Equal(f.key, key) })
 	if at < 0 {
 		return nil
@@ -102,14 +118,14 @@ func (p *Plan) keptOfOmitted(key, stored []byte) []byte {
 	case f.omitEmpty && f.plan.readsAsEmpty(stored) && !f.plan.direct().predatesForm(stored):
 		return stored
 	case f.plan.record() && msgp.KindOf(stored) == msgp.Map:
-		if extra := f.plan.appendMerged(nil, stored, msgp.AppendMapHeader(nil, 0)); !isEmptyMap(extra) {
+		if extra := f.plan.appendMerged(nil, stored, msgp.AppendMapHeader(nil, 0), absent); !isEmptyMap(extra) {
 			return extra
 		}
 	}
 	return nil
 }
 
-func (p *Plan) appendMergedList(dst, stored, fresh []byte) []byte {
+func (p *Plan) appendMergedList(dst, stored, fresh []byte, absent absentRule) []byte {
 	before, after := elementsOf(stored), elementsOf(fresh)
 	// Stored elements are identified by what the type sees of them.
 	seen := make([]string, len(before))
@@ -135,7 +151,7 @@ func (p *Plan) appendMergedList(dst, stored, fresh []byte) []byte {
 		if origins[i] == nil && i < len(before) {
 			origins[i] = before[i]
 		}
-		dst = p.elem.appendMerged(dst, origins[i], element)
+		dst = p.elem.appendMerged(dst, origins[i], element, absent)
 	}
 	return dst
 }
