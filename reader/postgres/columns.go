@@ -22,7 +22,7 @@ SELECT (SELECT md5(concat(to_regclass(name)::oid, string_agg(' ' || xmin::text, 
 	FROM pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0)
 FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
 
-const numbersQuery = `SELECT attname::text, attnum FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
+const numbersQuery = `SELECT attname::text, attnum FROM pg_attribute WHERE attrelid = $1 AND attnum > 0`
 
 // Layouts implements source.Source. It takes one query unless a table has changed.
 func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
@@ -47,6 +47,11 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 		layouts[i] = source.Layout{Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
 		for _, c := range t.codec.Table.Columns {
 			layouts[i].Columns = append(layouts[i].Columns, source.Column{Name: c.Name, Number: t.numbers[c.Name], Mapped: t.codec.Position(c.Name) >= 0})
+		}
+		for name, number := range t.numbers {
+			if t.codec.Table.Column(name) == nil { // a dropped column stays in the catalog under another name
+				layouts[i].Dropped = append(layouts[i].Dropped, number)
+			}
 		}
 	}
 	return layouts, nil

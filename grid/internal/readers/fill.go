@@ -41,8 +41,8 @@ func (w *writer) pendingFills() (fills []fill) {
 			if named >= 0 && t.layout.Columns[named].Mapped {
 				continue
 			}
-			// The field of a renamed column stays, because it may hold writes that never reached the column.
-			if delete(f.columns, name); named >= 0 || !slices.ContainsFunc(t.layout.Columns, func(c source.Column) bool { return c.Number == number }) {
+			// The field of a column that was renamed, or that a restored table lacks, stays. It may be the only copy of a write.
+			if delete(f.columns, name); named >= 0 || slices.Contains(t.layout.Dropped, number) {
 				f.removed = append(f.removed, name)
 			}
 		}

@@ -94,6 +94,8 @@ type Description struct {
 // Layout is the columns that a table has now.
 type Layout struct {
 	Columns []Column // nil if the table cannot be read
+	// Dropped has the numbers of the columns that were dropped from this table. One that is restored from a dump has none.
+	Dropped []int
 	// Fields declares the mapped columns, as in a Description.
 	Fields []space.Field
 	// Warnings say what keeps the table, or one of its columns, from being mapped.
