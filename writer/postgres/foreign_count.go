@@ -44,11 +44,15 @@ type rowCensus struct {
 // did not write when they were last counted. It gives their number and a command that loads
 // them. It does not block. Rows are counted in the background from the writer's first call
 // on, for at most 0.5 % of the time or once an hour, and by CountForeignRows.
-// An ordered writer also warns of fields that no column takes.
+// An ordered writer also warns of fields that no column takes, and of a resync of tables with triggers.
 func (w *Writer) ForeignRowWarnings() []string {
 	w.census.mu.Lock()
 	defer w.census.mu.Unlock()
-	return slices.Concat(w.census.mu.warnings, w.unmapped.warnings())
+	all := slices.Concat(w.census.mu.warnings, w.unmapped.warnings())
+	if w.overwrote.Load() {
+		all = append(all, "a resync has written whole entries in no order, so columns that triggers compute may be wrong (compute them again in SQL)")
+	}
+	return all
 }
 
 // CountForeignRows updates what ForeignRowWarnings returns, and blocks until that is done or

@@ -96,7 +96,7 @@ func (s *step) classify(refusals map[datapump.LetterID]string) bool {
 	case c.Op == space.Claimed && c.Cause != space.NoCause: // a filter has withheld its value
 		s.kind, s.reason = stepRefused, cmp.Or(refusals[datapump.LetterID{Partition: s.partition, Seq: c.Seq}], "the filter has failed on its value")
 	case l == nil:
-		s.kind, s.reason = stepRefused, "its space has been dropped"
+		s.kind, s.reason = stepRefused, "its space has been dropped, or the sink no longer maps it (drop the letter)"
 	case l.existing == nil || ofSpace(s.item):
 		s.kind = stepCreated
 	case l.ignores(c), c.Op.OfElements():

@@ -33,6 +33,8 @@ type Writer struct {
 	exchanger exchanger
 	census    rowCensus
 	unmapped  unmappedFields
+	// overwrote says that a resync has replaced rows that the sink had written, in tables with triggers.
+	overwrote atomic.Bool
 
 	held          atomic.Pointer[heldSet] // nil while a transaction has it, and after one has failed
 	prepared      sync.Map                // the statements of ordered batches that are prepared, as keys

@@ -36,7 +36,7 @@ func openShop(t *testing.T, schema string, tables ...string) *shop {
 	t.Helper()
 	r := newRig(t)
 	r.exec(schema)
-	r.members = labtest.Open(t, lab.Config{Members: 1, DiskBytes: -1, Env: []string{dsnEnv + "=" + r.dsn}, Flags: []string{"--partitions", "8"}})
+	r.members = labtest.Open(t, lab.Config{Members: 1, DiskBytes: -1, Doors: true, Env: []string{dsnEnv + "=" + r.dsn}, Flags: []string{"--partitions", "8"}})
 	r.startMembers()
 	config := "dsn: env:" + dsnEnv + "\ntables:\n"
 	for _, table := range tables {
@@ -133,6 +133,17 @@ func TestComputedColumnsSurvive(t *testing.T) {
 	s.flush()
 	s.commit(set("post", 1, "n", 7))
 	s.expect("TABLE post", "(1,7,3)")
+	const warning = "columns that triggers compute may be wrong"
+	if status := s.cli("pump", "status"); strings.Contains(status, warning) {
+		t.Errorf("before a resync, the status is %s", status)
+	}
+	s.cli("pump", "resync", shopSink, "--yes")
+	s.eventually("the status warns of the resync", func() error {
+		if status := s.cli("pump", "status"); !strings.Contains(status, warning) {
+			return errors.New(status)
+		}
+		return nil
+	})
 }
 
 // Children that come before their parents wait for them, and no row that a client has not written is touched.
