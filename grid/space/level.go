@@ -71,7 +71,8 @@ const (
 	LevelDecimal Level = 14
 
 	// LevelOrdered lets a space record the commit order of its changes for a sink that writes whole transactions,
-	// and lets a space limit the values of its fields to what the columns of a table can hold.
+	// and limit the values of its fields to what the columns of a table can hold. It also lets a reader be altered,
+	// and a sink keep a backlog of only its own spaces.
 	LevelOrdered Level = 15
 
 	// NewestLevel is the highest one that this program knows.

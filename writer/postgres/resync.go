@@ -33,9 +33,6 @@ func (w *Writer) BeginResync(ctx context.Context, to datapump.Target) (datapump.
 		if _, err := s.tx.Exec(ctx, s.sql.markBuild, int16(to.Partition), r.build, bytesOf(to.History), int64(to.Epoch)); err != nil {
 			return err
 		}
-		if !m.history.IsZero() && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.existing != nil && l.traits.triggers }) {
-			w.overwrote.Store(true)
-		}
 		// A history that began where the sink stands continues it.
 		continues := m.history == to.History || !m.history.IsZero() && m.position() == to.Origin
 		r.after, r.skips = m.seq, continues && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.keeps })
