@@ -248,6 +248,8 @@ func fillResults(ops []space.Op, rows []source.Row, lease time.Duration) {
 	for i := range ops {
 		switch o, row := &ops[i], byKey[string(ops[i].Key)]; {
 		case row == nil:
+		case errors.Is(row.Err, source.ErrParked):
+			o.Limit = int(space.CodeUnreachable)
 		case row.Err != nil:
 			o.Limit = int(space.CodeWrongKind)
 		case len(row.Value) > space.MaxValueBytes:

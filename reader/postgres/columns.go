@@ -22,7 +22,7 @@ SELECT (SELECT md5(concat(to_regclass(name)::oid, string_agg(' ' || xmin::text, 
 	FROM pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0)
 FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
 
-const numbersQuery = `SELECT attname::text, attnum FROM pg_attribute WHERE attrelid = $1 AND attnum > 0`
+const numbersQuery = `SELECT attname::text, attnum, attisdropped FROM pg_attribute WHERE attrelid = $1 AND attnum > 0`
 
 // Layouts implements source.Source. It takes one query unless a table has changed.
 func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
@@ -44,14 +44,9 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 				continue
 			}
 		}
-		layouts[i] = source.Layout{Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
+		layouts[i] = source.Layout{Dropped: t.dropped, Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
 		for _, c := range t.codec.Table.Columns {
 			layouts[i].Columns = append(layouts[i].Columns, source.Column{Name: c.Name, Number: t.numbers[c.Name], Mapped: t.codec.Position(c.Name) >= 0})
-		}
-		for name, number := range t.numbers {
-			if t.codec.Table.Column(name) == nil { // a dropped column stays in the catalog under another name
-				layouts[i].Dropped = append(layouts[i].Dropped, number)
-			}
 		}
 	}
 	return layouts, nil
@@ -95,14 +90,14 @@ func describeCurrent(ctx context.Context, q pgtable.Querier, c *tableConfig) (*t
 	if err != nil {
 		return nil, err
 	}
-	numbers, err := readNumbers(ctx, q, described.OID)
+	numbers, dropped, err := readNumbers(ctx, q, described.OID)
 	if err != nil {
 		return nil, err
 	}
 	current, warnings := c.withUsableColumns(described)
 	t, err := newTable(ctx, q, described, current)
 	if t != nil {
-		t.stamp, t.numbers, t.warnings = stamps[0], numbers, warnings
+		t.stamp, t.numbers, t.dropped, t.warnings = stamps[0], numbers, dropped, warnings
 	}
 	return t, err
 }
@@ -154,17 +149,23 @@ func readStamps(ctx context.Context, q pgtable.Querier, tables ...tableConfig) (
 	return stamps, nil
 }
 
-func readNumbers(ctx context.Context, q pgtable.Querier, oid uint32) (map[string]int, error) {
+// readNumbers returns the numbers of a table's columns by name, and those of its dropped columns.
+func readNumbers(ctx context.Context, q pgtable.Querier, oid uint32) (numbers map[string]int, dropped []int, err error) {
 	rows, err := q.Query(ctx, numbersQuery, oid)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var name string
 	var number int
-	numbers := map[string]int{}
-	_, err = pgx.ForEachRow(rows, []any{&name, &number}, func() error {
-		numbers[name] = number
+	var isDropped bool
+	numbers = map[string]int{}
+	_, err = pgx.ForEachRow(rows, []any{&name, &number, &isDropped}, func() error {
+		if isDropped {
+			dropped = append(dropped, number)
+		} else {
+			numbers[name] = number
+		}
 		return nil
 	})
-	return numbers, err
+	return numbers, dropped, err
 }

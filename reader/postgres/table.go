@@ -40,6 +40,7 @@ type table struct {
 	// Only describeCurrent sets these.
 	stamp    string         // the result of stampQuery, from before the description
 	numbers  map[string]int // the attnum of every column
+	dropped  []int          // and those of the dropped ones
 	warnings []string       // about columns that are left out
 }
 

@@ -124,9 +124,14 @@ func (c *layoutColumn) agrees(text, field []byte) bool {
 func (set *rowSet) upsertExisting(s *session) error {
 	for patterns := range slices.Chunk(slices.Sorted(maps.Keys(set.patterns)), maxInserts) {
 		// The text depends on the rows, so the statement is not prepared.
-		_, err := s.tx.Conn().PgConn().ExecParams(s.ctx, set.upsertStatement(patterns), parameters(set.rows), nil, allBinary, nil).Close()
-		if err != nil {
-			return err
+		result := s.tx.Conn().PgConn().ExecParams(s.ctx, set.upsertStatement(patterns), parameters(set.rows), nil, allBinary, nil).Read()
+		if result.Err != nil {
+			return result.Err
+		}
+		// Only an ordered writer knows of triggers, and it writes whole rows only in a resync.
+		updated := len(result.Rows) == 1 && len(result.Rows[0]) == 1 && string(result.Rows[0][0]) != "0"
+		if updated && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.traits.triggers }) {
+			s.w.overwrote.Store(true)
 		}
 	}
 	stored, err := set.storedAs(s, set.writtenKeys)

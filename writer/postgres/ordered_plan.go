@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -134,7 +135,7 @@ func (p *plan) addDelete(s *step) {
 		written := p.written[l] // a row that is gone could not be checked
 		delete(p.written, l)
 		p.barrier(statement{call: func() error { return p.checkSpelling(l, written) }})
-		p.barrier(statement{step: s, call: func() error { return l.deleteKeys(p.o.session, [][]byte{s.change.Key}) }})
+		p.barrier(statement{step: s, call: func() error { return p.deleteSpelled(l, s.change.Key) }})
 	} else if row := l.encodeKey(s); row != nil {
 		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
 	}
@@ -257,6 +258,22 @@ func (p *plan) checkSpelling(l *layout, keys [][]byte) error {
 	stored, err := l.storedAs(p.o.session, keys)
 	if err == nil && len(stored) < len(keys) {
 		return &fault{l.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}
+	}
+	return err
+}
+
+// deleteSpelled deletes the row whose key is spelled as the entry's. A reader's entry was loaded or written as that row, so
+// if one with another spelling remains, the type of the key has changed.
+func (p *plan) deleteSpelled(l *layout, key []byte) error {
+	keys := [][]byte{key}
+	if err := l.deleteKeys(p.o.session, keys); err != nil || !l.existing.ofReader {
+		return err
+	}
+	remains := false
+	params, from, match := l.keyTable(keys)
+	err := p.o.selectText(fmt.Sprintf("SELECT 1 FROM %s JOIN %s t ON %s", from, l.table.quoted(), match), params, func([][]byte) { remains = true })
+	if err == nil && remains {
+		return &fault{l.keyColumn().name, "the row stays, because the key is not spelled as PostgreSQL prints it (delete the row in SQL, or drop the letter)"}
 	}
 	return err
 }

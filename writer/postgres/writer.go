@@ -33,7 +33,7 @@ type Writer struct {
 	exchanger exchanger
 	census    rowCensus
 	unmapped  unmappedFields
-	// overwrote says that a resync has replaced rows that the sink had written, in tables with triggers.
+	// overwrote says that a resync has updated rows, and that some table has triggers.
 	overwrote atomic.Bool
 
 	held          atomic.Pointer[heldSet] // nil while a transaction has it, and after one has failed

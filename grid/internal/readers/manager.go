@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -202,12 +203,29 @@ func (m *Manager) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]s
 			return nil, 0, cluster.ErrUnavailable
 		}
 		lease = db.tables[table].Lease
-		rows, err = db.Lookup(ctx, table, keys)
+		rows, err = db.findRows(ctx, state.Readers[at].Name, table, id, keys)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f.queries, f.failure, f.failed = f.queries+1, err, time.Now()
 	return rows, lease, err
+}
+
+// findRows is Lookup, except that the rows of keys with parked changes are source.ErrParked, because they are out of date.
+// It asks for those first, so a change that is written in between is not missed.
+func (db *database) findRows(ctx context.Context, sink string, table int, id space.ID, keys [][]byte) (rows []source.Row, err error) {
+	var parked [][]byte
+	if finder, ok := db.Source.(source.ParkedFinder); ok && db.tables[table].Owner == source.OwnerGrid {
+		if parked, err = finder.Parked(ctx, sink, id, keys); err != nil {
+			return nil, err
+		}
+	}
+	rows, err = db.Lookup(ctx, table, keys)
+	for _, key := range parked {
+		rows = slices.DeleteFunc(rows, func(r source.Row) bool { return bytes.Equal(r.Key, key) })
+		rows = append(rows, source.Row{Key: key, Err: source.ErrParked})
+	}
+	return rows, err
 }
 
 // finder returns a reader's rowFinder, and its database unless that cannot be opened.

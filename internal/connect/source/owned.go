@@ -20,6 +20,15 @@ type Limiter interface {
 	Limits(ctx context.Context, table int) (space.Limits, error)
 }
 
+// ErrParked is the Err of a row whose last write waits behind a dead letter of another key.
+var ErrParked = errors.New("its last write waits behind a dead letter")
+
+// ParkedFinder is a Source whose sink holds whole transactions.
+type ParkedFinder interface {
+	// Parked returns those keys of a space whose changes the sink holds although it has refused none of them.
+	Parked(ctx context.Context, sink string, id space.ID, keys [][]byte) ([][]byte, error)
+}
+
 // Sequencer is a Source whose tables may take their keys from a sequence.
 type Sequencer interface {
 	// NextIDs draws n values from the sequence of a table's key. The database never gives them out again, even

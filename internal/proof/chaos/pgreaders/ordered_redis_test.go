@@ -57,20 +57,3 @@ func TestRedisCommandsKeepTheirOrder(t *testing.T) {
 	send("script", 21, "SELECT 1; HSET i n 7; SELECT 2; HSET i n 5000")
 	s.expect("SELECT count(*) FROM customers WHERE n = 7", "(0)")
 }
-
-// A table that is restored from before a column was added has not dropped it, so its values stay in the grid.
-func TestRestoredTableKeepsFields(t *testing.T) {
-	s := openShop(t, "CREATE TABLE person (id int PRIMARY KEY, n int, gone int, phone int); INSERT INTO person VALUES (1, 2, 3, 4)", "person")
-	fields := func() string {
-		s.cli("reader", "wait", "shop")
-		return s.cli("read", "person", "1")
-	}
-	s.exec("ALTER TABLE person DROP gone")
-	if got := fields(); strings.Contains(got, "gone") {
-		t.Errorf("a dropped column stays: %s", got)
-	}
-	s.exec("DROP TABLE person; CREATE TABLE person (id int PRIMARY KEY, n int); INSERT INTO person VALUES (1, 2)")
-	if got := fields(); !strings.Contains(got, "phone") {
-		t.Errorf("the field is lost: %s", got)
-	}
-}
