@@ -64,6 +64,19 @@ func (l Limits) List() []Limit {
 	return decodeLimits(&decoder{b: []byte(l.encoded)})
 }
 
+// GobEncode implements gob.GobEncoder, so that a Definition stays encodable. Members send those in a cold start.
+func (l Limits) GobEncode() ([]byte, error) { return []byte(l.encoded), nil }
+
+// GobDecode implements gob.GobDecoder. It fails with a *CorruptError if b is malformed.
+func (l *Limits) GobDecode(b []byte) error {
+	from := decoder{b: b}
+	if *l = readLimits(&from); from.failed {
+		*l = Limits{}
+		return &CorruptError{What: "limits of a space"}
+	}
+	return nil
+}
+
 func decodeLimits(from *decoder) (list []Limit) {
 	for len(from.b) > 0 {
 		l := Limit{Field: from.string(), Rules: LimitRule(from.u8()), Min: from.varint(), Max: from.varint()}
