@@ -3,12 +3,12 @@ package resp
 import (
 	"cmp"
 	"errors"
-	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"

@@ -159,7 +159,7 @@ func (h *raftGroup) enqueue(buf []byte, l *leadership, subs []Submission, needs 
 	}
 	for i := range subs {
 		var commit order.Stamp
-		if needs != nil && needs[i] != noStamp {
+		if i < len(needs) && needs[i] != noStamp {
 			commit = l.nextLocked(h.id)
 		}
 		at := len(buf)

@@ -36,7 +36,8 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	for i, stamp := range stamps {
 		t := db.described[i].Load()
 		if t == nil || t.stamp != stamp {
-			if t, err = db.describeAgain(ctx, i); ctx.Err() != nil {
+			t, err = db.describeAgain(ctx, i)
+			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			if err != nil {

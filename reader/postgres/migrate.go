@@ -35,15 +35,17 @@ func (db *database) Migrate(ctx context.Context, state []byte, stale []bool) (m 
 		return m, err
 	}
 	m.Stale = make([]bool, len(tables))
+	copy(m.Stale, stale)
 	for i, t := range tables {
 		if t == nil {
+			m.Stale[i] = false
 			continue
 		}
 		now, earlier := &next.Tables[i], last.layoutOf(next.Tables[i].OID)
 		if err := t.checkNotRenamed(&db.config.Tables[i], now, earlier); err != nil {
 			return m, err
 		}
-		now.Stale = stale[i] || earlier.Stale || !now.continues(earlier, t)
+		now.Stale = m.Stale[i] || earlier.Stale || !now.continues(earlier, t)
 		m.Stale[i] = now.Stale
 	}
 	if m.Begun, err = json.Marshal(next); err != nil {

@@ -80,7 +80,8 @@ func TestIDsInTransactions(t *testing.T) {
 	for w := range writers {
 		writing.Go(func() {
 			for range each {
-				if _, err := method.Call(ctx, s.g, personKey{w}); errors.Join(err, s.g.Transact(ctx, place)) != nil {
+				_, err := method.Call(ctx, s.g, personKey{w})
+				if err = errors.Join(err, s.g.Transact(ctx, place)); err != nil {
 					t.Errorf("an order has failed: %v", err)
 				}
 			}

@@ -73,7 +73,8 @@ func (c *catalog) readTraitsStamp(ctx context.Context, tx pgx.Tx) (stamp string,
 	for _, l := range c.layouts() {
 		names = append(names, l.table.quoted())
 	}
-	return stamp, tx.QueryRow(ctx, traitsStamp, c.oids(), names).Scan(&stamp)
+	err = tx.QueryRow(ctx, traitsStamp, c.oids(), names).Scan(&stamp)
+	return stamp, err
 }
 
 // readTraits completes the layouts of the mapped tables for an ordered sink.

@@ -109,7 +109,8 @@ func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, err
 	if err != nil {
 		return nil, err
 	}
-	return w, w.forgetReleased(ctx)
+	err = w.forgetReleased(ctx)
+	return w, err
 }
 
 // released reports whether an alteration has taken a space from the reader.

@@ -185,17 +185,7 @@ type Source interface {
 	// needs, replacing what an earlier call created, so that Follow can start at the snapshot's
 	// position. Without restart it changes nothing in the database.
 	Snapshot(ctx context.Context, restart bool) (Snapshot, error)
-	// Layouts returns the layout of each table. It is called about once a second.
-	Layouts(ctx context.Context) ([]Layout, error)
-	// Migrate compares the followed tables and their settings with the state that Follow was last given.
-	// The tables marked in stale count as stale in any case. It fails as Follow does.
-	Migrate(ctx context.Context, state []byte, stale []bool) (Migration, error)
-	// Page returns the current rows of a stale table that come after a cursor, and the next cursor. The
-	// cursor is nil at both ends. The rows are the caller's, and are at least as new as every event
-	// that Follow has delivered before the call. It holds no lock between calls, and may fail with
-	// ErrTablesChanged. The first page may wait for the database's open transactions.
-	// A table with OnMiss has one empty page, after which the same holds for Lookup.
-	Page(ctx context.Context, table int, after [][]byte) (rows []Row, next [][]byte, err error)
+	Migrator
 	// Compare compares entries of a table with OwnerGrid with their rows, by the types of the columns.
 	// Columns that an entry lacks are not compared.
 	Compare(ctx context.Context, table int, pairs []Pair) (Differences, error)
@@ -221,6 +211,21 @@ type Source interface {
 	Remove(ctx context.Context) error
 	// Close releases the connections.
 	Close() error
+}
+
+// Migrator is the part of a Source that follows changes to the columns of its tables.
+type Migrator interface {
+	// Layouts returns the layout of each table. It is called about once a second.
+	Layouts(ctx context.Context) ([]Layout, error)
+	// Migrate compares the followed tables and their settings with the state that Follow was last given.
+	// The tables marked in stale count as stale in any case. It fails as Follow does.
+	Migrate(ctx context.Context, state []byte, stale []bool) (Migration, error)
+	// Page returns the current rows of a stale table that come after a cursor, and the next cursor. The
+	// cursor is nil at both ends. The rows are the caller's, and are at least as new as every event
+	// that Follow has delivered before the call. It holds no lock between calls, and may fail with
+	// ErrTablesChanged. The first page may wait for the database's open transactions.
+	// A table with OnMiss has one empty page, after which the same holds for Lookup.
+	Page(ctx context.Context, table int, after [][]byte) (rows []Row, next [][]byte, err error)
 }
 
 // Snapshot is a consistent view of a source's tables. The grid loads from it, and verifies against

@@ -1,6 +1,7 @@
 package gocodec_test
 
 import (
+	"bytes"
 	"reflect"
 	"testing"
 
@@ -25,7 +26,7 @@ func TestMergeOfAbsentAndNullFields(t *testing.T) {
 		`{"Absent": 0, "Null": null, "Set": 1}`: plan.Merge,
 		`{"Null": null, "Set": 1}`:              plan.MergeRow,
 	} {
-		if got, err := merge(stored, fresh); err != nil || string(got) != string(encode(want)) {
+		if got, err := merge(stored, fresh); err != nil || !bytes.Equal(got, encode(want)) {
 			t.Errorf("got %q and %v, want %s", got, err, want)
 		}
 	}

@@ -128,10 +128,11 @@ const (
 func PeerIP(i int) string { return "127.0.1." + strconv.Itoa(i+1) }
 
 func (l *Lab) addresses(ctx context.Context) ([]addresses, error) {
-	all := make([]addresses, l.config.Members+l.config.Spare)
+	count := l.config.Members + l.config.Spare
 	if l.config.Resizable {
-		all = append(all, make([]addresses, joiners)...)
+		count += joiners
 	}
+	all := make([]addresses, count)
 	if l.private {
 		for i := range all {
 			ip := PeerIP(i)

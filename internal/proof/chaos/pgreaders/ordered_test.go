@@ -170,12 +170,12 @@ func TestChildrenBeforeParentsRewriteNothing(t *testing.T) {
 func TestCreateSparesRowsOutsideWhere(t *testing.T) {
 	s := openShop(t, shopTables, `orders, where: "orders.id > 10"`)
 	s.commit(insert("orders", 1, map[string]int{"n": 5}))
-	s.expect("SELECT * FROM orders WHERE id = 1", "(1,0,1,1)")
+	s.expect("SELECT id, n, ref, code FROM orders WHERE id = 1", "(1,0,1,1)")
 	if reasons := s.letters(); len(reasons) != 1 || !strings.Contains(reasons[0], "where leaves out") {
 		t.Fatalf("the letters are %q", reasons)
 	}
 	s.commit(remove("orders", 1))
-	s.expect("SELECT * FROM orders WHERE id = 1", "(1,0,1,1)")
+	s.expect("SELECT id, n, ref, code FROM orders WHERE id = 1", "(1,0,1,1)")
 	s.requireNoLetters()
 }
 
@@ -248,7 +248,7 @@ func TestDropAndReplay(t *testing.T) {
 	s.commit(set("orders", 7, "n", 7))
 	s.expect("SELECT count(*) FROM orders", "(99)")
 	s.must(s.g.ReplayDeadLetter(t.Context(), shopSink, s.firstLetter()))
-	s.expect("SELECT * FROM orders WHERE id = 7", "(7,7,7,7)")
+	s.expect("SELECT id, n, ref, code FROM orders WHERE id = 7", "(7,7,7,7)")
 }
 
 // awaitStatus waits until the status of the sink has all the texts.
