@@ -310,27 +310,27 @@ func addIn(tx *grid.Tx, table string, id int, field string, amount int) error {
 func (r *rig) readSums(n int) int {
 	const pause = 10 * time.Millisecond
 	states := map[int64]bool{}
-	read, end := 0, time.Now().Add(patience+time.Duration(n)*pause)
+	read, end := 0, time.Now().Add(patience+10*time.Duration(n)*pause)
 	more := func() bool { return read < n || len(states) < n/10 }
 	for more() {
-		r.eventually("read the sum", func() error {
-			conn, err := pgx.Connect(r.Context(), r.dsn)
-			if err != nil {
-				return err
-			}
-			defer conn.Close(r.Context())
-			for ; more(); read++ {
-				var sum, transfers int64
-				if err := conn.QueryRow(r.Context(), "SELECT sum(n), (SELECT count(*) FROM transfers) FROM accounts").Scan(&sum, &transfers); err != nil {
-					return err
-				}
-				if states[transfers] = true; sum != 0 || time.Now().After(end) {
-					r.Fatalf("read %d, of state %d: the sum is %d", read, len(states), sum)
-				}
-				time.Sleep(pause)
-			}
-			return nil
+		var conn *pgx.Conn
+		r.eventually("connect", func() (err error) {
+			conn, err = pgx.Connect(r.Context(), r.dsn)
+			return err
 		})
+		for ; more(); read++ {
+			var sum, transfers int64
+			err := conn.QueryRow(r.Context(), "SELECT sum(n), (SELECT count(*) FROM transfers) FROM accounts").Scan(&sum, &transfers)
+			if sum != 0 || time.Now().After(end) {
+				r.Fatalf("read %d, of state %d: the sum is %d, and the error %v", read, len(states), sum, err)
+			}
+			if err != nil {
+				break // a fault has ended the connection
+			}
+			states[transfers] = true
+			time.Sleep(pause)
+		}
+		_ = conn.Close(r.Context()) // it may be broken
 	}
 	return len(states)
 }

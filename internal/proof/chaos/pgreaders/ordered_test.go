@@ -347,9 +347,10 @@ func TestRunningSinkChangesOver(t *testing.T) {
 		}
 	}
 	s.flush()
-	s.exec("UPDATE orders SET n = 7")
 	s.paused(func() {
 		moveAndDelete(1, 50)
+		t.Logf("%d changes were written before the pause took effect", s.number("SELECT count(*) FROM orders WHERE ref = 100 AND id < 100"))
+		s.exec("UPDATE orders SET n = 7") // not earlier, because the released sink writes whole rows
 		for _, m := range r.members.All() {
 			r.must(m.Stop())
 			m.Use(r.members.Binary())
