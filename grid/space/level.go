@@ -75,6 +75,9 @@ const (
 	// and a sink keep a backlog of only its own spaces.
 	LevelOrdered Level = 15
 
+	// LevelEviction lets a space evict entries at its memory limit, and lets the grid store what a Redis dump brings.
+	LevelEviction Level = 16
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelOrdered
+	NewestLevel = LevelEviction
 )
