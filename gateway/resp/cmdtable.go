@@ -188,6 +188,9 @@ func NewTable() *Table {
 	t := &Table{specs: slices.Concat(connectionCommands(), serverCommands(), stringCommands(), keyCommands(), hashCommands(), transactionCommands(), spaceCommands(), pubsubCommands())}
 	t.specs = append(t.specs, scriptCommands()...)
 	t.specs = append(t.specs, structureCommands()...)
+	for _, set := range commandSets() {
+		t.specs = append(t.specs, set.specs...)
+	}
 	slices.SortFunc(t.specs, func(a, b Spec) int { return strings.Compare(a.Name, b.Name) })
 	t.byName = make(map[string]*Spec, 2*len(t.specs))
 	for i := range t.specs {

@@ -182,14 +182,18 @@ func NewCommands(config CommandsConfig) *Commands {
 	}
 	needs, checks := needsByName(), modeChecks()
 	h.actions = map[*Spec]commandAction{}
-	for _, actions := range []map[string]commandAction{
+	all := []map[string]commandAction{
 		structureActions(),
 		stringActions(), keyActions(), expiryActions(), hashActions(), scanActions(),
 		transactionActions(), connectionActions(), serverActions(), clusterActions(), spaceActions(), aclActions(),
 		lockActions(),
 		scriptActions(),
 		pubsubActions(),
-	} {
+	}
+	for _, set := range commandSets() {
+		all = append(all, set.actions)
+	}
+	for _, actions := range all {
 		for name, a := range actions {
 			spec := h.table.byName[name]
 			if spec == nil {

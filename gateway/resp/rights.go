@@ -35,7 +35,7 @@ type requiredRight struct {
 	on    rightScope
 }
 
-// commandNeeds lists every command exactly once.
+// commandNeeds lists every command exactly once, except those of a commandSet.
 var commandNeeds = map[requiredRight]string{
 	{access.Anyone, onGrid}: `auth hello quit reset`,
 	{access.LoggedIn, onGrid}: `echo ping readonly readwrite select time wait role lolwut info multi exec discard unwatch
@@ -82,10 +82,16 @@ var commandNeeds = map[requiredRight]string{
 
 func needsByName() map[string]requiredRight {
 	needs := map[string]requiredRight{}
-	for n, names := range commandNeeds {
-		for name := range strings.FieldsSeq(names) {
-			needs[name] = n
+	add := func(lists map[requiredRight]string) {
+		for n, names := range lists {
+			for name := range strings.FieldsSeq(names) {
+				needs[name] = n
+			}
 		}
+	}
+	add(commandNeeds)
+	for _, set := range commandSets() {
+		add(set.needs)
 	}
 	return needs
 }

@@ -1,0 +1,3 @@
+package resp
+
+func dumpCommands() commandSet { return commandSet{} }

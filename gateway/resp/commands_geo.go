@@ -1,0 +1,3 @@
+package resp
+
+func geoCommands() commandSet { return commandSet{} }

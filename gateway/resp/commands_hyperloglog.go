@@ -1,0 +1,3 @@
+package resp
+
+func hyperLogLogCommands() commandSet { return commandSet{} }

@@ -1,0 +1,3 @@
+package resp
+
+func operatorCommands() commandSet { return commandSet{} }

@@ -1,0 +1,3 @@
+package resp
+
+func sentinelCommands() commandSet { return commandSet{} }
