@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // watchEvery is how often -w shows the status anew.
@@ -45,7 +46,7 @@ func (a *app) pumpOrderCommand(verb, short string, do func(context.Context, *gri
 }
 
 func (a *app) pumpResyncCommand() *cobra.Command {
-	var yes bool
+	var yes, force bool
 	c := &cobra.Command{
 		Use:   "resync SINK",
 		Short: "Rebuild a sink from the grid's current entries",
@@ -55,16 +56,28 @@ changes as usual. The resync starts immediately; use spacegrid pump flush to wai
 to finish.
 
 Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: delete. A broker
-keeps its messages, and gets a reset for each partition, followed by its entries.`,
+keeps its messages, and gets a reset for each partition, followed by its entries.
+
+A sink that gets whole transactions, such as one of existing tables, is not resynced while it
+has dead letters, because parts of their transactions would be written. Settle them first.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
 				return cli.Usagef("what sink %s holds will be replaced: say --yes", args[0])
 			}
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return g.ResyncSink(ctx, args[0]) })
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if !force && holdsTransactions(ctx, g, args[0]) {
+					return &space.Error{
+						Code: space.CodeConflict, Detail: "sink " + args[0] + " holds transactions as dead letters, and a resync would write parts of them",
+						Hint: "nothing was changed; see spacegrid pump dead list " + args[0] + ", and replay or drop them, or say --force",
+					}
+				}
+				return g.ResyncSink(ctx, args[0])
+			})
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that the sink's contents are replaced")
+	c.Flags().BoolVar(&force, "force", false, "go on although parts of transactions that are dead letters may be written")
 	return c
 }
 

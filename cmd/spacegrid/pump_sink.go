@@ -205,7 +205,11 @@ func (a *app) sinkAlterCommand() *cobra.Command {
 				if err := checkAltered(g, args[0], change.Config); err != nil {
 					return err
 				}
+				held := change.Config != nil && holdsTransactions(ctx, g, args[0])
 				err := alterSink(ctx, g, args[0], "altered", change)
+				if err == nil && held {
+					a.Notef("warning: sink %s held transactions as dead letters; if its tables are sent again, they get the parts that they accept", args[0])
+				}
 				if err == nil && change.Config != nil {
 					a.reportSinkStart(ctx, g, args[0])
 				}

@@ -1,16 +1,23 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
 // forceHelp describes the flag --force of the commands that call unlessUndelivered.
 const forceHelp = "go on although a sink lacks writes or has dead letters, and discard those"
+
+// heldWait limits the wait of holdsTransactions for a database that does not answer.
+const heldWait = 2 * time.Second
 
 // unlessUndelivered runs a command that would discard what a sink lacks. lacking is the result of
 // Grid.CheckDelivered. It refuses the command unless that is forced, and then says what was discarded.
@@ -45,4 +52,16 @@ func (a *app) warnDiscarded(lacking error) {
 		fact = fact[max(0, strings.Index(fact, "sink ")):]
 		a.Notef("warning: discarded what was not delivered: %s", cli.Printable(fact))
 	}
+}
+
+// holdsTransactions reports whether an ordered sink has dead letters. One that cannot list them counts as having none,
+// because a resync is how such a sink is repaired.
+func holdsTransactions(ctx context.Context, g *grid.Grid, sink string) bool {
+	if !slices.ContainsFunc(g.Sinks(), func(d grid.SinkDefinition) bool { return d.Name == sink && sinkkinds.Ordered(d.Kind, d.Config) }) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, heldWait)
+	defer cancel()
+	letters, _ := g.DeadLetters(ctx, sink, grid.DeadLetterID{}, 1)
+	return len(letters) > 0
 }

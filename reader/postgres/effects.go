@@ -39,6 +39,8 @@ var (
 	writes     = regexp.MustCompile(`(?i)\b(?:insert\s+into|update|delete\s+from|merge\s+into)` + targetPattern)
 	updates    = regexp.MustCompile(`(?is)\bupdate` + targetPattern + `(?:\s+as)?(?:\s+\w+)??\s+set\s(.*?)(?:\bwhere\b|;|$)`)
 	setsColumn = regexp.MustCompile(`(?:^|,)\s*` + namePattern + `\s*=`)
+
+	indirectStatement = regexp.MustCompile(`(?i)\b(?:execute|perform|call)\b`)
 )
 
 // trigger is a row of triggersQuery.
@@ -64,6 +66,8 @@ func (db *database) notesOn(ctx context.Context, t *table) (notes []string, err 
 		does := "may change rows of " + t.String()
 		if columns := x.columnsSet(t); len(columns) > 0 {
 			does = fmt.Sprintf("sets %s in %s", strings.Join(columns, ", "), t)
+		} else if x.writesOnlyOtherTables(t) {
+			continue
 		}
 		notes = append(notes, fmt.Sprintf("trigger %s on table %s %s; the entries do not get what it writes", x.Name, x.Table, does))
 	}
@@ -110,6 +114,13 @@ func (x *trigger) columnsSet(t *table) []string {
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return t.codec.Position(name) < 0 })
+}
+
+// writesOnlyOtherTables reports whether the trigger is like one that keeps an audit trail: it runs after the write, names
+// the tables that it writes, and has no statement whose effect its source does not show.
+func (x *trigger) writesOnlyOtherTables(t *table) bool {
+	written := namesIn(writes, x.Source)
+	return !x.Before && len(written) > 0 && !slices.Contains(written, t.codec.Table.Name) && !indirectStatement.MatchString(x.Source)
 }
 
 // namesIn returns the identifier that each match of a pattern captures.

@@ -152,8 +152,7 @@ func (l *layout) upsertStatement(patterns []string) string {
 	for i, c := range l.columns {
 		if name := quote(c.name); !l.isKey(i) && !c.catalog.AlwaysIdentity {
 			set = append(set, fmt.Sprintf("%s = CASE WHEN %s THEN w.%[1]s ELSE t.%[1]s END", name, l.sets(i)))
-			// Not every type has an equality, but every type has a text form.
-			differs = append(differs, fmt.Sprintf(`%s AND t.%s::text COLLATE "C" IS DISTINCT FROM w.%[2]s::text`, l.sets(i), name))
+			differs = append(differs, l.sets(i)+" AND "+c.differsFrom("w."+name))
 		}
 	}
 	table, sameKey, sql := l.table.quoted(), l.sameKey("t"), l.wanted()
@@ -174,6 +173,15 @@ func (l *layout) upsertStatement(patterns []string) string {
 			WHERE grid_mask LIKE '%[4]s' AND NOT EXISTS (SELECT FROM %[2]s t WHERE %[5]s))`, n, table, quoteList(names), pattern, sameKey)
 	}
 	return sql + last
+}
+
+// differsFrom returns the SQL condition under which assigning value would change the column in the row t. It compares
+// text forms, because not every type has an equality. Numbers and times are first rounded as the column would.
+func (c *layoutColumn) differsFrom(value string) string {
+	if t := c.catalog.Type; t.Modifier >= 0 && (strings.HasPrefix(t.Cast, "numeric") || strings.HasPrefix(t.Cast, "time")) {
+		value += "::" + t.Name
+	}
+	return "t." + quote(c.name) + `::text COLLATE "C" IS DISTINCT FROM ` + value + "::text"
 }
 
 // sets returns the SQL condition under which the wanted row w sets a column.

@@ -156,8 +156,7 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 		if names, values = append(names, name), append(values, value); s.verb == verbDelete || l.isKey(i) {
 			matches = append(matches, l.sameColumn("t.", i))
 		} else {
-			// Not every type has an equality, but every type has a text form.
-			sets, differs = append(sets, name+" = "+value), append(differs, "t."+name+`::text COLLATE "C" IS DISTINCT FROM `+value+"::text")
+			sets, differs = append(sets, name+" = "+value), append(differs, l.columns[i].differsFrom(value))
 		}
 	}
 	table, where := l.table.quoted(), strings.Join(matches, " AND ")

@@ -82,6 +82,10 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 	if !w.cfg.Ordered {
 		return nil
 	}
+	for _, f := range w.unmapped.forgetMapped(c.layouts()) {
+		w.log.Warn("postgres: a field has got a column, which lacks the values that were written before (reader verify finds those entries)",
+			"sink", w.cfg.Name, "space", f.space, "field", f.field)
+	}
 	if c.traitsStamp, err = c.readTraitsStamp(ctx, tx); err != nil {
 		return err
 	}

@@ -49,6 +49,21 @@ func (u *unmappedFields) add(f unmappedField, key []byte) {
 	}
 }
 
+// forgetMapped ends the warnings of fields that have got a column, and returns those fields.
+func (u *unmappedFields) forgetMapped(layouts []*layout) (mapped []unmappedField) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for f := range u.first {
+		if slices.ContainsFunc(layouts, func(l *layout) bool {
+			return l.existing != nil && l.existing.mapping.Space == f.space && l.existing.fields[f.field]
+		}) {
+			mapped = append(mapped, f)
+			delete(u.first, f)
+		}
+	}
+	return mapped
+}
+
 // warnings returns one for each field.
 func (u *unmappedFields) warnings() (all []string) {
 	u.mu.Lock()

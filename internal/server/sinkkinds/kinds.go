@@ -135,6 +135,9 @@ func parsePostgres(text string) (*postgresSettings, error) {
 	return s, nil
 }
 
+// Ordered reports whether a sink gets whole transactions in commit order, from space.LevelOrdered on.
+func Ordered(kind, config string) bool { return kind == Postgres && orderedPostgres(config) }
+
 // orderedPostgres reports whether settings ask for whole transactions in commit order.
 func orderedPostgres(config string) bool {
 	s, err := parsePostgres(config)

@@ -166,10 +166,12 @@ func (m *migration) startClients() (stop func()) {
 	return func() { stopped.Store(true); running.Wait() }
 }
 
-// release replaces the application, and lets it run for a while.
+// release replaces the application, and waits until it has made 50 updates.
 func (m *migration) release(edit func(*person)) {
 	m.edit.Store(&edit)
-	time.Sleep(200 * time.Millisecond)
+	for enough := m.increments.Load() + 50; m.increments.Load() < enough && !m.Failed(); {
+		time.Sleep(5 * time.Millisecond)
+	}
 }
 
 func (m *migration) alterTables(change string) {

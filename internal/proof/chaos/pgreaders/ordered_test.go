@@ -291,6 +291,50 @@ func TestFieldWithoutAColumnIsReported(t *testing.T) {
 	s.exec("ALTER TABLE orders DROP COLUMN code")
 	s.commit(set("orders", 1, "n", 1), insert("orders", 200, map[string]int{"n": 2, "code": 200}))
 	s.expect("SELECT sum(n) FROM orders", "(3)")
+	s.exec("ALTER TABLE customers ADD phone int")
+	s.commit(set("customers", 1, "phone", 6))
+	s.expect("SELECT sum(phone) FROM customers", "(6)")
+	s.eventually("the warning ends", func() error {
+		if out, err := s.try("pump", "status", "-o", "json"); err != nil || strings.Contains(out, "field phone") {
+			return errors.Join(errors.New(out), err)
+		}
+		return nil
+	})
+}
+
+// A resync does not write a part of a transaction that is a dead letter, unless it is forced.
+func TestResyncWaitsForHeldTransactions(t *testing.T) {
+	s := openShop(t, shopTables, "customers", "orders")
+	s.commit(set("customers", 1, "n", 5), set("orders", 1, "n", 5000))
+	s.awaitStatus(`"dead_letters":1`)
+	if out, err := s.try("pump", "resync", shopSink, "--yes"); err == nil || !strings.Contains(out+err.Error(), "would write parts of them") {
+		t.Fatalf("the resync was not refused: %s, %v", out, err)
+	}
+	if n := s.number("SELECT sum(n) FROM customers"); n != 0 {
+		t.Fatalf("the customers have %d", n)
+	}
+	s.cli("pump", "resync", shopSink, "--yes", "--force")
+	s.eventually("the accepted part is written", func() error {
+		if n := s.number("SELECT sum(n) FROM customers"); n != 5 {
+			return errors.New("the customers have " + strconv.FormatInt(n, 10))
+		}
+		return nil
+	})
+}
+
+// A resync leaves a row alone whose column has the entry's value, with other trailing zeros.
+func TestResyncComparesAsTheColumnStores(t *testing.T) {
+	s := openShop(t, `CREATE TABLE accounts (id int PRIMARY KEY, n numeric(10,2)); CREATE TABLE audit (id int);
+		CREATE FUNCTION audited() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NULL; END $$;
+		CREATE TRIGGER audited AFTER UPDATE ON accounts FOR EACH ROW EXECUTE FUNCTION audited()`, "accounts")
+	if out := s.cli("reader", "plan", "--from", "env:"+dsnEnv, "--owner", "grid", "accounts"); strings.Contains(out, "audited") {
+		t.Errorf("the plan warns of a trigger that writes another table: %s", out)
+	}
+	s.cli("space", "alter", "accounts", "--field", "n:any")
+	s.commit(insert("accounts", 1, map[string]int{"n": 1}))
+	s.flush()
+	s.cli("pump", "resync", shopSink, "--yes")
+	s.expect("SELECT (SELECT n FROM accounts), (SELECT count(*) FROM audit)", "(1.00,0)")
 }
 
 // A reader gains a table without a resync, which would overwrite what the database has changed in the others.
