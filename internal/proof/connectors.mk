@@ -46,7 +46,7 @@ connectors-postgres-bench: ## measure a reader's first load, the delay of a foll
 connectors: write-behind
 write-behind: ## 100,000 drawn transactions through the grid and as SQL, with faults; all tables must be equal
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -count=1 -timeout 0 -v -run 'AsIfItHadRun|HalfATransfer|ChangesOver' \
-		-oracle.transactions=100000 -oracle.sums=10000 -oracle.released="$$(scripts/released 427538a1)" $(ARGS)
+		-oracle.transactions=100000 -oracle.sums=10000 -oracle.pause=12s -oracle.released="$$(scripts/released 427538a1)" $(ARGS)
 
 write-behind-bench: ## drain a backlog of pgbench's transactions, beside pgbench itself
 	$(GO) test -tags proof ./internal/proof/chaos/pgreaders -timeout 0 -run '^$$' -bench DrainBacklog -benchtime 1x $(ARGS)

@@ -27,13 +27,15 @@ const (
 	progressSpace = "progress"
 	// txnsPerSchema is how many transactions one drawn schema gets at most.
 	txnsPerSchema = 10_000
-	faultEvery    = 4 * time.Second
+	// faultTime is how long a sink stays paused. A killed member stays down for half of it.
+	faultTime = 2 * time.Second
 )
 
 var (
 	oracleTxns = flag.Int("oracle.transactions", 1200, "how many transactions the oracle draws, over all its grids")
 	oracleSeed = flag.Uint64("oracle.seed", 0, "its first seed; 0 picks a random one")
 	released   = flag.String("oracle.released", "", "the program of release 0.5.0, from which a running sink changes over")
+	faultPause = flag.Duration("oracle.pause", 2*time.Second, "the time between two faults")
 	sumReads   = flag.Int("oracle.sums", 1000, "how often the sum is read under transfers, over all grids")
 )
 
@@ -59,7 +61,7 @@ func (r *rig) startShape(s gridShape) {
 // injectFaults kills members and the database, moves partitions and pauses the sink, in turn, until the result is called.
 func (r *rig) injectFaults(s gridShape, random *rand.Rand) (stop func() int) {
 	load, count := labtest.NewLoad(r.TB), 0
-	load.Repeat(faultEvery/2, func(n int) error {
+	load.Repeat(*faultPause, func(n int) error {
 		count++
 		ctx := r.Context()
 		switch n % 5 {
@@ -69,11 +71,11 @@ func (r *rig) injectFaults(s gridShape, random *rand.Rand) (stop func() int) {
 				m = r.leaderOfGroup1(m)
 			}
 			m.Kill()
-			time.Sleep(faultEvery / 4)
+			time.Sleep(faultTime / 2)
 			return errors.Join(m.Start(), r.members.AwaitWhole(ctx))
 		case 1:
 			_, err := r.try("pump", "pause", shopSink)
-			time.Sleep(faultEvery / 2)
+			time.Sleep(faultTime)
 			_, resumed := r.try("pump", "resume", shopSink)
 			return errors.Join(err, resumed)
 		case 2:
