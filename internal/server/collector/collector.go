@@ -41,7 +41,9 @@ func Tune(ctx context.Context, bytes, offHeap int64) {
 		debug.SetGCPercent(mostPercent)
 		go adjustGC(ctx)
 	}
-	limit(bytes, offHeap)
+	if limit(bytes, offHeap); bytes > 0 && offHeap > 0 {
+		go trimAllocator(ctx)
+	}
 }
 
 func limit(bytes, offHeap int64) {

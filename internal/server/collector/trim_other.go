@@ -1,0 +1,7 @@
+//go:build !cgo || !linux
+
+package collector
+
+import "context"
+
+func trimAllocator(context.Context) {}
