@@ -106,6 +106,8 @@ var owners = []owner{
 		"files in other encodings become UTF-8 where they are read"},
 	{"github.com/xuri/excelize", []string{"cmd/spacegrid/internal/workbook"}, false,
 		"workbooks become CSV in one place, which only the command line links"},
+	{"github.com/hdt3213/rdb", []string{"internal/encoding/rdb"}, false,
+		"it allocates by the lengths that it reads, so it may decode only what internal/encoding/rdb has checked"},
 	{"github.com/vmihailenco/msgpack", []string{"grid", "internal/entry/gocodec", "processingunit/...", "gateway/web/...", "bench/...", "examples/...", "cmd/..."}, true,
 		"it may decode only what internal/encoding/msgp has scanned, at the typed edges"},
 	{"github.com/tidwall/redcon", nil, false,
