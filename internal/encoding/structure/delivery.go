@@ -98,8 +98,8 @@ func (q *ReadGroup) deliver(d *delivery, g *GroupInfo, limit int, r *Result) {
 }
 
 func (q *ReadGroup) redeliver(d *delivery, limit int, r *Result) {
-	owned := ownedBy(q.Consumer)
-	for _, p := range d.e.s.pendingFrom(q.Group, q.After, limit, func(p *PendingInfo) bool { return p.ID != q.After && owned(p) }, &r.Work) {
+	u, _ := d.e.consumer(q.Group, q.Consumer)
+	for _, p := range d.e.s.pendingOf(&u, q.After, true, limit, &r.Work) {
 		id := p.ID.Element()
 		value, _, exists := d.e.find(id)
 		if !r.add(Element{id, value}) {
@@ -202,7 +202,7 @@ func (q *Claim) run(e *Editor, r *Result) Refusal {
 	}
 	wanted := min(q.Search, MaxEdits)
 	r.Numbers = make([]int64, 2)
-	for i, p := range e.s.pendingFrom(q.Group, q.From, wanted*claimAttempts+1, nil, &r.Work) {
+	for i, p := range e.s.pendingFrom(q.Group, q.From, wanted*claimAttempts+1, &r.Work) {
 		if i < wanted*claimAttempts && len(r.Elements)+len(r.Numbers)/2-1 < wanted {
 			if q.claim(&d, p.ID, r); !r.More {
 				continue

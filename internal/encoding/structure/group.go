@@ -89,20 +89,47 @@ func (q *SetConsumer) run(e *Editor, r *Result) Refusal {
 		u.Seen = q.Now
 		e.putElement(u.Element())
 	case found && q.Remove:
-		pending := e.s.pendingFrom(q.Group, StreamID{}, MaxEdits+1, ownedBy(q.Consumer), &r.Work)
-		if r.Count = len(pending); r.Count > MaxEdits {
-			return TooLarge
-		}
-		for i := range pending {
-			e.remove(pendingID(q.Group, pending[i].ID))
-		}
-		e.remove(consumerID(q.Group, q.Consumer))
+		return e.removeConsumer(&u, false, r)
 	}
 	return Accepted
 }
 
-func ownedBy(consumer []byte) func(*PendingInfo) bool {
-	return func(p *PendingInfo) bool { return bytes.Equal(p.Consumer, consumer) }
+// DrainConsumer is one step of removing a consumer with any number of pending entries. It removes up to MaxEdits of them,
+// and Count is their number. If others are left it sets More, and otherwise it removes the consumer too.
+type DrainConsumer struct{ Group, Consumer []byte }
+
+func (*DrainConsumer) code() uint8       { return codeDrainConsumer }
+func (*DrainConsumer) kind() Kind        { return Stream }
+func (q *DrainConsumer) validate() error { return require(true, len(q.Consumer) <= maxNameBytes) }
+
+func (q *DrainConsumer) fields(c *codec) {
+	c.bytes(&q.Group)
+	c.bytes(&q.Consumer)
+}
+
+func (q *DrainConsumer) run(e *Editor, r *Result) Refusal {
+	_, refusal := e.group(q.Group)
+	if u, found := e.consumer(q.Group, q.Consumer); found && refusal == Accepted {
+		return e.removeConsumer(&u, true, r)
+	}
+	return refusal
+}
+
+func (e *Editor) removeConsumer(u *ConsumerInfo, inSteps bool, r *Result) Refusal {
+	pending := e.s.pendingOf(u, StreamID{}, false, MaxEdits+1, &r.Work)
+	if r.More = len(pending) > MaxEdits; r.More && !inSteps {
+		return TooLarge
+	}
+	r.Count = min(len(pending), MaxEdits)
+	for i := range r.Count {
+		e.remove(pendingID(u.Group, pending[i].ID))
+	}
+	if u.Pending -= r.Count; r.More {
+		e.putElement(u.Element())
+	} else {
+		e.remove(consumerID(u.Group, u.Name))
+	}
+	return Accepted
 }
 
 // Groups returns the groups of a stream in Elements: see [ParseGroup]. Numbers has three values for each: its

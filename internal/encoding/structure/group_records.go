@@ -148,18 +148,42 @@ func (e *Editor) pending(group []byte, id StreamID) (p PendingInfo, found bool) 
 	return p, found
 }
 
-// pendingFrom returns at most limit pending entries of a group that pass a test, from an ID on.
-func (s *Structure) pendingFrom(group []byte, from StreamID, limit int, test func(*PendingInfo) bool, w *Work) (found []PendingInfo) {
+// pendingFrom returns at most limit pending entries of a group, from an ID on.
+func (s *Structure) pendingFrom(group []byte, from StreamID, limit int, w *Work) (found []PendingInfo) {
 	_, hi := s.prefixRanks(groupPrefix(tagPending, group))
 	for x := range s.walk(s.byID, s.byID.Rank(pendingID(group, from)), hi, false) {
 		if len(found) == limit {
 			break
 		}
 		w.scanned += parseCost
-		if p, _ := ParsePending(x); test == nil || test(&p) {
+		p, _ := ParsePending(x)
+		found = append(found, p)
+	}
+	return found
+}
+
+// pendingOf returns at most limit pending entries of a consumer, from an ID on or above it. The scan ends at the
+// consumer's last entry, and skips those of others by the prefix of their value, without parsing them. It is charged
+// as a scan up to the limit or the end of the group, because the budgets decide alike in every release.
+func (s *Structure) pendingOf(u *ConsumerInfo, from StreamID, above bool, limit int, w *Work) (found []PendingInfo) {
+	lo := s.byID.Rank(pendingID(u.Group, from))
+	_, hi := s.prefixRanks(groupPrefix(tagPending, u.Group))
+	owner, scanned := encoded(func(c *codec) { c.bytes(&u.Name) }), 0
+	for id, value := range s.byID.Range(lo, hi, false) {
+		if len(found) == limit || len(found) == u.Pending {
+			break
+		}
+		if scanned++; !bytes.HasPrefix(value, owner) {
+			continue
+		}
+		if p, _ := ParsePending(Element{id, value}); !above || p.ID != from {
 			found = append(found, p)
 		}
 	}
+	if len(found) < limit {
+		scanned = hi - lo
+	}
+	w.scanned += scanned * parseCost
 	return found
 }
 

@@ -57,6 +57,7 @@ const (
 	codeAck
 	codeClaim
 	codeSequence
+	codeDrainConsumer
 )
 
 // requestTypes makes an empty request for each code.
@@ -69,7 +70,7 @@ var requestTypes = [...]func() Request{
 	codeRemoveValue: empty[RemoveValue], codeTrimList: empty[TrimList], codeAppend: empty[Append], codeTrimStream: empty[TrimStream],
 	codeDeleteEntries: empty[DeleteEntries], codeSetLast: empty[SetLast], codeSetGroup: empty[SetGroup], codeDropGroup: empty[DropGroup],
 	codeSetConsumer: empty[SetConsumer], codeReadGroup: empty[ReadGroup], codeAck: empty[Ack], codeClaim: empty[Claim],
-	codeSequence: empty[Sequence],
+	codeSequence: empty[Sequence], codeDrainConsumer: empty[DrainConsumer],
 }
 
 func empty[T any, P interface {
@@ -97,6 +98,24 @@ func ReadsMap(encoded []byte) bool {
 // Consumes reports whether an encoded request is that of a consumer, for which the right to take is enough.
 func Consumes(encoded []byte) bool {
 	return len(encoded) > 0 && slices.Contains([]uint8{codePop, codePopRandom, codeReadGroup, codeAck, codeClaim}, encoded[0])
+}
+
+// NeedsLevel16 reports whether a valid request uses ByRisingMember or [DrainConsumer], which members below that
+// level of the grid do not know.
+func NeedsLevel16(r Request) bool {
+	switch r := r.(type) {
+	case *Read:
+		return r.Span.By == ByRisingMember
+	case *Count:
+		return r.Span.By == ByRisingMember
+	case *RemoveRange:
+		return r.Span.By == ByRisingMember
+	case *DrainConsumer:
+		return true
+	case *Sequence:
+		return slices.ContainsFunc(r.decoded, NeedsLevel16)
+	}
+	return false
 }
 
 // Errors of Validate and Decode.

@@ -1,6 +1,10 @@
 package structure
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+	"sort"
+)
 
 // By says how a span selects elements.
 type By uint8
@@ -11,6 +15,8 @@ const (
 	ByScore            // Min and Max hold a Score; for sorted sets
 	ByMember           // Min and Max hold members; for sorted sets whose scores are all equal
 	ByID               // Min and Max hold the ID of an element; for lists and for the entries of streams
+	// ByRisingMember is ByMember for sorted sets whose members rise with their scores, or whose scores are all equal.
+	ByRisingMember
 )
 
 // BoundType says whether the value of a bound is part of a span.
@@ -60,7 +66,7 @@ func (p *Span) fields(c *codec) {
 }
 
 func (p *Span) validate(kind Kind) error {
-	ok := p.By == ByRank || p.By == ByID && !kind.hashed() || p.By == ByMember && kind == SortedSet
+	ok := p.By == ByRank || p.By == ByID && !kind.hashed() || (p.By == ByMember || p.By == ByRisingMember) && kind == SortedSet
 	if p.By == ByScore && kind == SortedSet {
 		isScore := func(b Bound) bool { return b.Type == Unbounded || kind.accepts(Element{Value: b.Value}) }
 		ok = isScore(p.Min) && isScore(p.Max)
@@ -110,8 +116,12 @@ func fromEnd(rank int64, n int) int {
 // rankOf returns the number of elements below a bound's value, and with inclusive those at it too.
 func (p *Span) rankOf(s *Structure, value []byte, inclusive bool) int {
 	key := value
-	if p.By == ByMember {
-		key = slices.Concat(s.at(s.byScore, 0).Value, value)
+	if p.By == ByMember || p.By == ByRisingMember {
+		lowest := s.at(s.byScore, 0).Value
+		if p.By == ByRisingMember && !bytes.Equal(lowest, s.at(s.byScore, s.Len()-1).Value) {
+			return s.searchMember(value, inclusive)
+		}
+		key = slices.Concat(lowest, value)
 	}
 	switch {
 	case inclusive && p.By == ByScore:
@@ -120,6 +130,14 @@ func (p *Span) rankOf(s *Structure, value []byte, inclusive bool) int {
 		key = successor(key)
 	}
 	return s.ordered().Rank(key)
+}
+
+// searchMember is rankOf for members of several scores. It is a binary search over the ranks.
+func (s *Structure) searchMember(member []byte, inclusive bool) int {
+	return sort.Search(s.Len(), func(rank int) bool {
+		order := bytes.Compare(s.at(s.byScore, rank).ID, member)
+		return order > 0 || order == 0 && !inclusive
+	})
 }
 
 // prefixEnd returns the lowest key above all that start with a prefix, which must have a byte below 0xff.
