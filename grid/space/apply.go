@@ -493,6 +493,9 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if o.changesBits() {
 		return p.prepareBits(e, o, i, n)
 	}
+	if o.changesHyperLogLog() && p.Level() >= LevelEviction {
+		return p.prepareHyperLogLog(e, o, i, n)
+	}
 	if kind == KindMap {
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}

@@ -61,8 +61,8 @@ func (p *Partition) labelEffects(c *Command) {
 		switch {
 		case label == nil:
 			label = &Label{Events: 1}
-		case o.Code == OpChange && r.Count == 0 && len(o.Mutations) > 0 && o.Mutations[0].Code == MutUnset:
-			label = &Label{Origin: label.Origin} // it has found nothing to remove
+		case o.Code == OpChange && r.Count == 0 && len(o.Mutations) > 0 && (o.Mutations[0].Code == MutUnset || o.Mutations[0].Code == MutHyperLogLog):
+			label = &Label{Origin: label.Origin} // it has found nothing to change
 		}
 		if x := p.prep.find(p.space(o.Space), o.Key); x != nil {
 			x.label = x.label.join(label)

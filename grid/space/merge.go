@@ -125,7 +125,7 @@ func (p *Partition) applyMerge(o *Op) Reply {
 		if rest, err = u.Decode(rest); err != nil {
 			return p.reply(CodeInvalid)
 		}
-		u.beforeDecimals = p.Level() < LevelDecimal
+		u.beforeDecimals, u.beforeLongDoubles = p.Level() < LevelDecimal, p.Level() < LevelEviction
 		if code := m.merge(&u); code != OK {
 			return p.reply(code)
 		}

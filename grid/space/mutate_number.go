@@ -38,16 +38,19 @@ func (m *Mutation) addAt(dst []byte, at *msgp.Place, level Level) ([]byte, Code)
 		}
 	}
 	var room numberRoom
-	sum, code := m.sum(room[:0], old, decimal, level)
+	if decimal != nil {
+		text, code := m.sumText(room[:0], decimal, level)
+		if code != OK {
+			return nil, code
+		}
+		out, err := at.SetText(dst, kind, text)
+		return out, editCode(err)
+	}
+	sum, code := m.sum(room[:0], old, nil, level)
 	if code != OK {
 		return nil, code
 	}
-	if decimal == nil {
-		out, err := at.Set(dst, sum)
-		return out, editCode(err)
-	}
-	var text numberRoom
-	out, err := at.SetText(dst, kind, appendDecimal(text[:0], sum))
+	out, err := at.Set(dst, sum)
 	return out, editCode(err)
 }
 
@@ -56,6 +59,8 @@ func (m *Mutation) addAt(dst []byte, at *msgp.Place, level Level) ([]byte, Code)
 func (m *Mutation) sum(dst, number, decimal []byte, level Level) ([]byte, Code) {
 	var code Code
 	switch {
+	case m.addsLongDouble(level): // sumText has taken decimal text
+		dst, code = m.sumNearestFloat(dst, number)
 	case m.Code == MutAddFloat:
 		dst, code = m.sumFloat(dst, number, decimal)
 	case level >= LevelExact && (msgp.KindOf(number) == msgp.Float || m.Offset == AddToAny && bytes.ContainsAny(decimal, ".eE")):

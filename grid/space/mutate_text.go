@@ -62,12 +62,7 @@ func (m *Mutation) applyWhole(dst, value []byte, level Level) ([]byte, Code) {
 		if len(value) > 0 {
 			decimal = value
 		}
-		var room numberRoom
-		sum, code := m.sum(room[:0], nil, decimal, level)
-		if code != OK {
-			return nil, code
-		}
-		return appendDecimal(dst, sum), OK
+		return m.sumText(dst, decimal, level)
 	case MutAppend, MutSetRange:
 		before, gap, after, code := m.text(value)
 		if code != OK {

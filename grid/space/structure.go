@@ -69,7 +69,7 @@ func (d *Definition) holdsStructures() bool {
 func (p *Partition) prepareStructure(sp *entries, o *Op, i int) Code {
 	req, err := p.prep.requests.Decode(o.Value)
 	switch {
-	case err != nil || p.Level() < LevelStructures:
+	case err != nil || p.Level() < LevelStructures, p.Level() < LevelEviction && structure.NeedsLevel16(req):
 		return CodeInvalid
 	case p.prep.work.Exhausted():
 		return CodeTooLarge

@@ -41,8 +41,8 @@ type Update struct {
 	Instance []byte // the name of the writer's process, for the journal
 	Op       Op     // OpWrite, OpTake (a delete), OpChange or OpRenew
 	base     uint64
-	// beforeDecimals is set by a partition below LevelDecimal.
-	beforeDecimals bool
+	// beforeDecimals is set by a partition below LevelDecimal, and beforeLongDoubles by one below LevelEviction.
+	beforeDecimals, beforeLongDoubles bool
 }
 
 // NewUpdate returns the update of a writer that sees the given entry under the operation's key, or
@@ -184,6 +184,8 @@ func needsAgreement(o *Op) string {
 		return "takes"
 	case o.changesBits():
 		return "bit fields"
+	case o.changesHyperLogLog():
+		return "HyperLogLogs"
 	case o.Mode != ModeUpsert || o.Match != 0 || o.conditional() || o.Wait != 0:
 		return "conditions"
 	case slices.ContainsFunc(o.Mutations, func(m Mutation) bool { return m.Min != nil || m.Max != nil }):
@@ -242,10 +244,13 @@ func (u *Update) Merge(def *Definition, current *Entry, now Time) Merged {
 
 // level returns the level by which the update's mutations are applied.
 func (u *Update) level() Level {
-	if u.beforeDecimals {
+	switch {
+	case u.beforeDecimals:
 		return LevelOrigins
+	case u.beforeLongDoubles:
+		return LevelDecimal
 	}
-	return LevelDecimal
+	return LevelEviction
 }
 
 // apply carries out the update regardless of its base, with the given mutations in place of its own.

@@ -97,7 +97,7 @@ func (o *Op) validate(decode decodePredicate, requests decodeRequest) *Error {
 	if err := o.validateCondition(decode); err != nil {
 		return err
 	}
-	if o.changesBits() {
+	if o.changesBits() || o.changesHyperLogLog() {
 		return nil
 	}
 	for j := range o.Mutations {

@@ -65,7 +65,7 @@ func requestAdds(encoded []byte) bool {
 	}
 	request, _ := structure.Decode(encoded) // nil if it is malformed
 	switch r := request.(type) {
-	case *structure.Remove, *structure.RemoveRange, *structure.RemoveValue, *structure.TrimList, *structure.TrimStream,
+	case *structure.DrainConsumer, *structure.Remove, *structure.RemoveRange, *structure.RemoveValue, *structure.TrimList, *structure.TrimStream,
 		*structure.DeleteEntries, *structure.DropGroup:
 		return false
 	case *structure.SetConsumer:
