@@ -20,9 +20,12 @@ type prototype struct {
 	body       statement
 	parameters int
 	variadic   bool
-	slots      int
-	stack      int // what a call adds to State.stack, at most
-	captures   []capture
+	// readsArg and readsDots say whether the body uses the variable arg, and the expression "...". As in Lua 5.1, a variadic
+	// function that does not use "..." has its extra arguments in that variable, which follows the parameters.
+	readsArg, readsDots bool
+	slots               int
+	stack               int // what a call adds to State.stack, at most
+	captures            []capture
 }
 
 // capture says where a closure gets an upvalue from: a slot or an upvalue of the enclosing function.
@@ -156,6 +159,7 @@ func (c *compiler) resolve(fn *functionScope, name string) (where capture, ok bo
 	}
 	for slot, local := range slices.Backward(fn.locals) {
 		if local == name {
+			fn.readsArg = fn.readsArg || fn.variadic && fn.outer != nil && slot == fn.parameters
 			return capture{fromSlot: true, index: slot}, true
 		}
 	}
@@ -190,7 +194,9 @@ func (c *compiler) function(line int, method bool) *expr {
 			c.fail("<name> or '...' expected")
 		}
 	}
-	proto.parameters = len(c.fn.locals)
+	if proto.parameters = len(c.fn.locals); proto.variadic {
+		c.declare("arg")
+	}
 	c.expect(")")
 	proto.body = c.block()
 	c.expectClosing("end", "function", line)

@@ -208,6 +208,7 @@ func (c *compiler) simple() *expr {
 		if !c.fn.variadic {
 			c.fail("cannot use '...' outside a vararg function")
 		}
+		c.fn.readsDots = true
 		c.advance()
 		return &expr{eval: func(f *frame) Value { return at(f.varargs, 0) }, all: func(f *frame) []Value { return f.varargs }}
 	case t.kind == "{":

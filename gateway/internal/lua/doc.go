@@ -11,6 +11,6 @@
 // nothing survives it. Errors unwind the Go stack as panics, and never leave [Program.Run].
 //
 // The package has no clock, I/O or goroutines. As in Redis, global variables and the libraries are
-// read-only. It differs from Lua in Redis as follows: there are no coroutines, getfenv, setfenv or
-// settings of cjson, and pairs visits the keys outside a table's sequence in insertion order.
+// read-only. It differs from Lua in Redis as follows: there are no coroutines, getfenv or setfenv,
+// the settings of cjson last for one run, and pairs visits the keys outside a table's sequence in insertion order.
 package lua

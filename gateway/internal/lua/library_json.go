@@ -9,18 +9,20 @@ import (
 	"unicode/utf8"
 )
 
-// The default settings of lua-cjson.
-const (
-	maxJSONDepth = 1000
-	// An array is too sparse if its length exceeds sparseSafe and sparseRatio times its elements.
-	sparseSafe, sparseRatio = 10, 2
-)
-
 // The escapes of JSON with one letter, and the bytes that they stand for.
 const jsonEscapes, jsonEscaped = `"\/bfnrt`, "\"\\/\b\f\n\r\t"
 
 func jsonLibrary() *Table {
-	t := NewLibrary(map[string]Native{"encode": jsonEncode, "decode": jsonDecode})
+	t := NewLibrary(map[string]Native{
+		"encode": jsonEncode, "decode": jsonDecode,
+		"encode_sparse_array":     jsonSetter(sparseConvert, sparseRatio, sparseSafe),
+		"encode_max_depth":        jsonSetter(encodeDepth),
+		"decode_max_depth":        jsonSetter(decodeDepth),
+		"encode_number_precision": jsonSetter(numberPrecision),
+		"encode_keep_buffer":      jsonSetter(keepBuffer),
+		"encode_invalid_numbers":  jsonSetter(encodeInvalid),
+		"decode_invalid_numbers":  jsonSetter(decodeInvalid),
+	})
 	t.Set(String("null"), jsonNull{})
 	return t
 }
@@ -42,20 +44,40 @@ func (b *builder) addJSON(v Value, depth int) {
 	case Bool:
 		b.add(Describe(v))
 	case Number:
-		if !isFinite(float64(v)) {
-			b.s.Errorf("Cannot serialise number: must not be NaN or Inf")
-		}
-		b.add(Describe(v))
+		b.add(b.s.jsonNumber(v))
 	case String:
 		b.addJSONString(string(v))
 	case *Table:
-		if depth > maxJSONDepth {
+		if depth > min(b.s.jsonSetting(encodeDepth), maxJSONDepth) {
 			b.s.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 		}
 		b.addJSONTable(v, depth)
 	default:
 		b.s.Errorf("Cannot serialise %s: type not supported", typeOf(v))
 	}
+}
+
+func (s *State) jsonNumber(n Number) string {
+	switch invalid := s.jsonSetting(encodeInvalid); {
+	case isFinite(float64(n)):
+	case invalid == settingOff:
+		s.Errorf("Cannot serialise number: must not be NaN or Inf")
+	case invalid == settingNull:
+		return "null"
+	case math.IsNaN(float64(n)):
+		return "nan"
+	}
+	return n.Format(s.jsonSetting(numberPrecision))
+}
+
+// tooSparse reports whether an array is encoded as an object. It raises an error unless the settings allow that.
+func (s *State) tooSparse(length, count int) bool {
+	ratio := s.jsonSetting(sparseRatio)
+	sparse := ratio > 0 && length > s.jsonSetting(sparseSafe) && length > ratio*count
+	if sparse && s.jsonSetting(sparseConvert) == settingOff {
+		s.Errorf("Cannot serialise table: excessively sparse array")
+	}
+	return sparse
 }
 
 func (b *builder) addJSONString(text string) {
@@ -86,10 +108,7 @@ func (s *State) listShape(t *Table) (largest, count int, ok bool) {
 }
 
 func (b *builder) addJSONTable(t *Table, depth int) {
-	if length, count, ok := b.s.listShape(t); ok && length > 0 {
-		if length > sparseSafe && length > sparseRatio*count {
-			b.s.Errorf("Cannot serialise table: excessively sparse array")
-		}
+	if length, count, ok := b.s.listShape(t); ok && length > 0 && !b.s.tooSparse(length, count) {
 		for i := range length {
 			b.addByte("[,"[min(i, 1)])
 			b.addJSON(t.At(i+1), depth+1)
@@ -103,6 +122,9 @@ func (b *builder) addJSONTable(t *Table, depth int) {
 		name, ok := Text(key)
 		if !ok {
 			b.s.Errorf("Cannot serialise %s: table key must be a number or string", typeOf(key))
+		}
+		if n, ok := key.(Number); ok {
+			name = b.s.jsonNumber(n)
 		}
 		b.add(separator)
 		b.addJSONString(name)
@@ -160,7 +182,7 @@ func (d *jsonDecoder) decode(depth int) Value {
 		d.expect("T_ARR_BEGIN", "value")
 		end, what = "T_ARR_END", "comma or array end"
 	}
-	if depth > maxJSONDepth {
+	if depth > min(d.s.jsonSetting(decodeDepth), maxJSONDepth) {
 		d.s.Errorf("Found too many nested data structures (%d) at character %d", depth, d.offset)
 	}
 	t := d.s.NewTable()
@@ -203,14 +225,21 @@ func (d *jsonDecoder) advance() {
 	case strings.HasPrefix(rest, "null"):
 		d.kind, d.value, size = "T_NULL", jsonNull{}, len("null")
 	default:
-		if size = numberLength(rest); size > 0 && c != '.' {
+		if size = numberLength(rest); size > 0 && c != '.' && (d.s.jsonSetting(decodeInvalid) == settingOn || isJSONNumber(rest)) {
 			d.kind = "T_NUMBER"
 			d.value, _ = d.s.toNumber(String(rest[:size]))
-		} else if d.kind = "invalid token"; c == '-' || c == '+' {
+		} else if d.kind = "invalid token"; c == '-' || isDigit(c) || c == '+' && d.s.jsonSetting(decodeInvalid) == settingOn {
 			d.kind = "invalid number"
 		}
 	}
 	d.offset = d.start + size
+}
+
+// isJSONNumber reports whether a number starts as JSON allows: without a plus sign, a word, 0x or a leading zero.
+func isJSONNumber(text string) bool {
+	text = strings.TrimPrefix(text, "-")
+	first, second := byteAt(text, 0), byteAt(text, 1)
+	return isDigit(first) && (first != '0' || !isDigit(second) && second|0x20 != 'x')
 }
 
 // numberLength returns the length of the longest prefix that C's strtod accepts.

@@ -12,7 +12,7 @@ func mathLibrary() *Table {
 		"max":    extreme(func(a, b float64) bool { return a > b }),
 		"random": mathRandom,
 		"randomseed": func(s *State, args []Value) []Value {
-			s.seed(int32(Number(s.numberArg(args, 0)).Int()))
+			s.Seed(int32(Number(s.numberArg(args, 0)).Int()))
 			return nil
 		},
 		"modf": func(s *State, args []Value) []Value {
@@ -72,8 +72,8 @@ func extreme(beats func(a, b float64) bool) Native {
 	}
 }
 
-// seed starts the generator of POSIX's lrand48, which gives the same sequence as in Redis.
-func (s *State) seed(n int32) { s.random = uint64(uint32(n))<<16 | 0x330e }
+// Seed starts the generator of POSIX's lrand48, which gives the same sequence as in Redis.
+func (s *State) Seed(n int32) { s.random = uint64(uint32(n))<<16 | 0x330e }
 
 func mathRandom(s *State, args []Value) []Value {
 	s.random = (s.random*0x5deece66d + 0xb) & (1<<48 - 1)

@@ -1,9 +1,6 @@
 package lua
 
-import (
-	"math"
-	"strings"
-)
+import "math"
 
 const (
 	// maxIndexChain limits a chain of __index or __newindex tables, as in Lua.
@@ -199,13 +196,7 @@ func (s *State) concat(p position, values []Value, operands []*expr) Value {
 			size += len(text)
 		}
 		if first < last {
-			s.Allocate(stringBytes + size)
-			var joined strings.Builder
-			joined.Grow(size)
-			for _, v := range values[first : last+1] {
-				joined.WriteString(string(v.(String)))
-			}
-			values[first], last = String(joined.String()), first
+			values[first], last = s.join(values[first:last+1], size), first
 			continue
 		}
 		result, ok := s.callMetamethod(p, "__concat", values[last-1], values[last])

@@ -82,6 +82,8 @@ type State struct {
 	stack   int        // counts towards maxStack
 	calls   []callSite // of the functions that are running, outermost first
 	aborted error
+	json    *jsonSettings   // nil until the run has changed one
+	growing *growingStrings // nil until the run has joined a long string
 
 	reserve    func(bytes int) error
 	unreserved int // of Limits.Bytes, what is not in left yet
@@ -131,7 +133,7 @@ func (p *Program) Run(c Config, use func(*State, Value)) (err error) {
 	if s.yield = c.Yield; s.yield != nil && c.Steps > yieldSteps {
 		s.left.Steps, s.laterSteps = yieldSteps, c.Steps-yieldSteps
 	}
-	s.seed(c.Seed)
+	s.Seed(c.Seed)
 	defer func() {
 		if s.aborted != nil {
 			_, err = recover(), s.aborted
@@ -242,6 +244,9 @@ func (s *State) caller(level int) callSite {
 	return s.calls[len(s.calls)-level]
 }
 
+// Call calls a function from Go, and returns its first result. Its errors end the run, as those of the program do.
+func (s *State) Call(fn *Function, args ...Value) Value { return s.callFirst(fn, args...) }
+
 // callFirst calls a function on behalf of a library or an operator, and returns its first result.
 func (s *State) callFirst(callee Value, args ...Value) Value {
 	return at(s.call(callee, args, callSite{}), 0)
@@ -288,6 +293,12 @@ func (s *State) newFrame(fn *Function, args []Value) *frame {
 	n := copy(f.slots[:p.parameters], args)
 	if p.variadic {
 		f.varargs = args[n:]
+	}
+	if p.readsArg && !p.readsDots {
+		arg := s.NewList(len(f.varargs))
+		copy(arg.list, f.varargs)
+		s.Set(arg, String("n"), Number(len(f.varargs)))
+		f.slots[p.parameters] = arg
 	}
 	return f
 }
