@@ -8,10 +8,11 @@ import "strings"
 type keySearch uint8
 
 const (
-	countAt1     keySearch = iota + 1 // their number is the first argument, and they follow it
-	countAt2                          // likewise for the second argument
-	afterStreams                      // the first half of the arguments after STREAMS
-	afterStore                        // the argument after the last STORE
+	countAt1         keySearch = iota + 1 // their number is the first argument, and they follow it
+	countAt2                              // likewise for the second argument
+	afterStreams                          // the first half of the arguments after STREAMS
+	afterStore                            // the argument after the last STORE
+	afterRadiusStore                      // the argument after the last STORE or STOREDIST
 )
 
 var (
@@ -22,6 +23,7 @@ var (
 	storeKeys         = KeyRange{First: 1, Last: 1, Step: 1, search: countAt2}
 	streamKeys        = KeyRange{search: afterStreams}
 	sortKeys          = KeyRange{First: 1, Last: 1, Step: 1, search: afterStore}
+	radiusKeys        = KeyRange{First: 1, Last: 1, Step: 1, search: afterRadiusStore}
 )
 
 // appendSearched is AppendKeys for a range with a search. It finds the same keys as the parser of the command, unless
@@ -47,6 +49,8 @@ func (k KeyRange) appendSearched(dst [][]byte, c Command) [][]byte {
 		if o := parseSort(a, true); o.stores {
 			return append(dst, o.destination)
 		}
+	case afterRadiusStore:
+		return appendRadiusDestination(dst, c)
 	}
 	return dst
 }
@@ -85,7 +89,7 @@ func (k keySearch) writeSpec(w *Writer, access string) {
 		number("lastkey", -1)
 		number("keystep", 1)
 		number("limit", 2)
-	case afterStore:
+	case afterStore, afterRadiusStore:
 		part("begin_search", "unknown", 0)
 		part("find_keys", "unknown", 0)
 	}

@@ -161,6 +161,7 @@ func (s *Spec) categories() []string {
 	add(s.Flags&ReadOnly != 0, "read")
 	add(s.Group == Generic && !container, "keyspace")
 	add(!container && slices.Contains(structureGroups, s.Group), strings.ReplaceAll(string(s.Group), "-", ""))
+	add(s.Group == hyperLogLogGroup || s.Group == geoGroup, string(s.Group))
 	add(s.Group == Strings, "string")
 	add(s.Group == Hashes, "hash")
 	add(s.Group == Spaces, "space")

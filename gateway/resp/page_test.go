@@ -56,7 +56,7 @@ func checkSection(t *testing.T, name string, text []byte) {
 func commandTables() []byte {
 	var b bytes.Buffer
 	table := NewTable()
-	for _, group := range []Group{Strings, bitmapGroup, Hashes, listGroup, setGroup, sortedSetGroup, streamGroup, Generic, Transactions, scripting, pubsubGroup, Spaces, Connection, ServerGroup, ClusterGroup} {
+	for _, group := range []Group{Strings, bitmapGroup, Hashes, listGroup, setGroup, sortedSetGroup, geoGroup, hyperLogLogGroup, streamGroup, Generic, Transactions, scripting, pubsubGroup, Spaces, Connection, ServerGroup, ClusterGroup} {
 		title := string(group)
 		fmt.Fprintf(&b, "\n### %s%s\n\n| command | |\n|---|---|\n", strings.ToUpper(title[:1]), title[1:])
 		for _, s := range table.Specs() {
