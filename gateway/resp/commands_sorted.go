@@ -198,6 +198,9 @@ func (a *argReader) span(by structure.By, low, high []byte) structure.Span {
 		return structure.Span{By: by, Min: a.scoreBound(low), Max: a.scoreBound(high)}
 	case structure.ByMember:
 		span := structure.Span{By: by, Min: a.memberBound(low), Max: a.memberBound(high)}
+		if a.cs.checkLevelEviction() == nil {
+			span.By = structure.ByRisingMember
+		}
 		if string(low) == "+" || string(high) == "-" {
 			return noElements
 		}
@@ -289,7 +292,7 @@ func readRange(form rangeForm) commandAction {
 }
 
 func storeRange(cs *connState, c Command) {
-	a := &argReader{rest: c.Args[3:]}
+	a := &argReader{cs: cs, rest: c.Args[3:]}
 	read, _ := rangeForm{open: true, stores: true}.parse(a)
 	if a.refusal != "" {
 		cs.error(a.refusal)
@@ -311,7 +314,7 @@ func removeRange(by structure.By) commandAction {
 	}
 	action := onStructure(func(a *argReader) elementCommand { return elementCommand{request: parse(a), reply: replyCount} })
 	action.unbatched = func(cs *connState, c Command) bool {
-		a := &argReader{rest: c.Args[2:]}
+		a := &argReader{cs: cs, rest: c.Args[2:]}
 		remove := parse(a)
 		if a.refusal != "" {
 			return false

@@ -18,7 +18,7 @@ func groupActions() map[string]commandAction {
 		"xclaim":                onStructure(parseXClaim),
 		"xgroup|create":         groupPosition(false),
 		"xgroup|createconsumer": setConsumer(false, replyChanged),
-		"xgroup|delconsumer":    setConsumer(true, replyCount),
+		"xgroup|delconsumer":    deleteConsumer(),
 		"xgroup|destroy":        onStructureAt(2, parseDestroyGroup),
 		"xgroup|help":           {local: help},
 		"xgroup|setid":          groupPosition(true),
