@@ -2,9 +2,12 @@ package resp
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -84,4 +87,17 @@ func appendText(dst, value []byte) []byte {
 		return text
 	}
 	return dst
+}
+
+// floatAddition returns the mutation of INCRBYFLOAT, or of HINCRBYFLOAT if it has a field. f is the value of text. From
+// space.LevelEviction on it has the text, so that the sum has the precision of Redis. A field that is declared as an
+// integer keeps the float, which the grid converts.
+func (cs *connState) floatAddition(f float64, text, field []byte) space.Mutation {
+	state := cs.commands.grid.Router().State()
+	def, _ := state.Space(databaseName(cs.session.DB()))
+	isInteger := func(d space.Field) bool { return d.Type == predicate.Int && d.Path == string(field) }
+	if state.Level < space.LevelEviction || math.IsInf(f, 0) || def != nil && slices.ContainsFunc(def.Fields, isInteger) {
+		return space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}
+	}
+	return space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendString(nil, text)}
 }
