@@ -9,7 +9,7 @@ import (
 // differences are where the answers are knowingly not those of Redis, and what the random
 // commands of TestAgainstRedis therefore avoid. The last command of each shows it.
 var differences = []struct{ page, commands string }{
-	{"the geo and HyperLogLog commands", "PFADD a 1"},
+	{"`PFCOUNT` does not store its result", "PFADD a 1; PFCOUNT a; GET a"},
 	{"The members of a set come in another order", "SADD a 1 2 3 4; SMEMBERS a"},
 	{"take several steps for a small key too", "SADD a 1 2; SSCAN a 0 COUNT 1"},
 	{"a lag that would be negative", "XADD a 1 f v; XGROUP CREATE a g 0 ENTRIESREAD 2; XINFO GROUPS a"},
@@ -20,7 +20,7 @@ var differences = []struct{ page, commands string }{
 	{"so has the name of a field", `HSET a "" 1`},
 	{"A value has at most 1 MiB", "SETRANGE a 2000000 x"},
 	{"`INCR` takes an empty string for 0", `SET a ""; INCR a`},
-	{"Sums of floats have 64 bits", "SET a 0.1; INCRBYFLOAT a 0.2"},
+	{"Sums of floats have the range of a 64-bit float", "INCRBYFLOAT a 1e400"},
 	{"which of two errors", "HSET a f x; MULTI; HINCRBY a f 1; SET a 1; EXEC"},
 	{"Fields of a hash come in another order", "HSET a y 1 x 2; HKEYS a"},
 }
@@ -32,9 +32,11 @@ func TestDifferencesFromRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	more, err := os.ReadFile("../../docs/structures.md")
-	if page = append(page, more...); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"structures", "redis-geo-hyperloglog"} {
+		more, err := os.ReadFile("../../docs/" + name + ".md")
+		if page = append(page, more...); err != nil {
+			t.Fatal(err)
+		}
 	}
 	redis := startRedis(t)
 	_, address := startCommands(t, CommandsConfig{})

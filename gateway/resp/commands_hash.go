@@ -421,7 +421,7 @@ func stageHIncrBy(cs *connState, c Command) {
 
 func stageHIncrByFloat(cs *connState, c Command) {
 	f, ok := parseFloat(c.Args[3])
-	m := space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}
+	m := cs.floatAddition(f, c.Args[3], c.Args[2])
 	switch _, decimal := cs.decimalField(c.Args[2]); {
 	case decimal:
 		m = space.Mutation{Code: space.MutAddDecimal, Arg: msgp.AppendString(nil, c.Args[3])}

@@ -144,8 +144,7 @@ func (s stream) command() []string {
 	return s.hash()
 }
 
-// floats works on keys of its own: Redis adds in 80 bits, so that sums beyond 53
-// differ.
+// floats works on keys of its own, with sums that are exact on any architecture. See TestFloatsAgainstRedis for others.
 func (s stream) floats() []string {
 	key := s.of("{t}x", "{t}y")
 	switch s.IntN(6) {

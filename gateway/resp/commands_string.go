@@ -363,7 +363,7 @@ func stageIncrByFloat(cs *connState, c Command) {
 		})
 		return
 	}
-	cs.stageWhole(c, space.Mutation{Code: space.MutAddFloat, Arg: msgp.AppendFloat(nil, f)}, func(cs *connState, p *pendingReply) {
+	cs.stageWhole(c, cs.floatAddition(f, c.Args[2], nil), func(cs *connState, p *pendingReply) {
 		if e, ok := cs.changedEntry(p.at, textNotFloat, textNotFinite); ok {
 			cs.out.Bulk(e.Value)
 		}
