@@ -46,6 +46,8 @@ const (
 	unitSpace = systemSpaces + "units"
 	// taskSpace has the state of schedules. Operate includes writing it.
 	taskSpace = systemSpaces + "tasks"
+	// FunctionSpace has the libraries of the Redis port's functions. Operate includes writing it.
+	FunctionSpace = systemSpaces + "functions"
 
 	maxRuleBytes = 512
 )
@@ -194,7 +196,7 @@ func (r *Rule) impliedLevel(space string) Right {
 	switch {
 	case r.Right == Operate && space == unitSpace:
 		return Own
-	case r.Right == Operate && space == taskSpace:
+	case r.Right == Operate && (space == taskSpace || space == FunctionSpace):
 		return Write
 	case r.Right == Monitor && space == unitSpace:
 		return Read
