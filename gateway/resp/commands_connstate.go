@@ -45,6 +45,7 @@ type connState struct {
 	overlay *txnOverlay
 	// forwarded is the script that this connState runs for another port, as the leader of its keys.
 	forwarded *script
+	functions functionView
 	// followsUncommitted says that the running transaction shares its commit with earlier ones of the pipeline.
 	followsUncommitted bool
 	pending            []pendingReply
