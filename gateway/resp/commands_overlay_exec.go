@@ -158,7 +158,9 @@ func (cs *connState) txnContext(port *hosting.PortTxn, unversioned bool) context
 // buildOverlay makes one attempt: it runs the commands on a new overlay and passes the resulting
 // changes to tx, without committing them.
 func (cs *connState) buildOverlay(tx *grid.Tx, commands []Command, watches []watchedKey) (*txnReplies, error) {
-	cs.beginAttempt()
+	if cs.beginAttempt(); !cs.followsUncommitted {
+		cs.functions = functionView{}
+	}
 	x := newTxnOverlay(cs, tx)
 	for _, w := range watches {
 		if err := x.checkWatch(w); err != nil {

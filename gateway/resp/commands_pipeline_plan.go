@@ -48,7 +48,7 @@ func (t pipelinedTxn) commands() []Command {
 func mayBeginTxn(c Command) bool {
 	const lowerCase = 0x20
 	name := c.Name()
-	return len(name) >= len("eval") && (name[1]|lowerCase == 'v' || name[1]|lowerCase == 'u')
+	return len(name) >= len("eval") && (name[1]|lowerCase == 'v' || name[1]|lowerCase == 'u' || name[0]|lowerCase == 'f')
 }
 
 // planSharedCommit returns the transactions at the start of a pipeline that can share a commit. The first and the last

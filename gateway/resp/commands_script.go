@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/functions"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -16,7 +17,10 @@ import (
 // scripting is the group of EVAL and SCRIPT.
 const scripting Group = "scripting"
 
-const textNoScript = "NOSCRIPT No matching script. Please use EVAL."
+const (
+	textNoScript      = "NOSCRIPT No matching script. Please use EVAL."
+	textWritingScript = "ERR Can not execute a script with write flag using *_ro command."
+)
 
 func scriptCommands() []Spec {
 	const eval = NoScript | Stale | MovableKeys
@@ -47,7 +51,7 @@ func scriptActions() map[string]commandAction {
 	}
 }
 
-// isEval reports whether a command runs a script.
+// isEval reports whether a command runs a script or a function.
 func (s *Spec) isEval() bool { return s.Group == scripting && s.Flags&MovableKeys != 0 }
 
 // splitEval returns the declared keys and the other arguments of a script.
@@ -79,9 +83,9 @@ func evalOnOverlay(cs *connState, c Command) {
 	case s == nil:
 		cs.error(textNoScript)
 	case readOnly && s.hasShebang && !s.noWrites:
-		cs.error("ERR Can not execute a script with write flag using *_ro command.")
+		cs.error(textWritingScript)
 	default:
-		cs.runScript(s, keys, args, readOnly || s.noWrites)
+		cs.runScript(scriptCall{script: s, keys: keys, args: args, readOnly: readOnly || s.noWrites})
 	}
 }
 
@@ -96,10 +100,14 @@ func (cs *connState) scriptOf(spec *Spec, c Command) (*script, error) {
 	return cs.commands.scripts.compile(c.Args[1])
 }
 
-// failScript replies with the reason why a script cannot be compiled, stored or fetched.
+// failScript replies with the reason why a script or a library cannot be compiled, stored or fetched.
 func (cs *connState) failScript(err error) {
 	if invalid, ok := errors.AsType[*invalidScriptError](err); ok {
 		cs.error("ERR " + invalid.reason)
+		return
+	}
+	if refused, ok := errors.AsType[*functions.RefusedError](err); ok {
+		cs.error("ERR " + refused.Reason)
 		return
 	}
 	cs.fail(err)

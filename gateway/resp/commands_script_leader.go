@@ -34,9 +34,9 @@ const (
 	unfitScriptPause = 64
 )
 
-// scriptRequest is an EVAL that is forwarded to a leader.
+// scriptRequest is an EVAL or an FCALL that is forwarded to a leader.
 type scriptRequest struct {
-	Args   [][]byte // the script is given by its digest
+	Args   [][]byte // the script is given by its digest, and a function by its library's digest followed by its name
 	Source []byte   // only after the leader has asked for it
 	DB     int
 	Proto  int
@@ -74,7 +74,9 @@ func (cs *connState) evalOnLeader(c Command) (*txnReplies, error) {
 		return nil, nil
 	}
 	request := scriptRequest{Args: slices.Clone(c.Args), DB: cs.session.DB(), Proto: cs.out.Proto(), Events: cs.labels.events}
-	request.Args[1] = []byte(s.digest)
+	if request.Args[1] = []byte(s.digest); s.library != nil {
+		request.Args[1] = append(request.Args[1], c.Args[1]...)
+	}
 	if who := cs.login.who; who != nil {
 		pass := who.Pass()
 		if pass.Err != nil {
@@ -120,9 +122,12 @@ func (cs *connState) leaderRoute(c Command) (s *script, key []byte) {
 	case cs.tracking != nil: // its keys must be noted here before they are read
 		return nil, nil
 	}
-	if spec, _ := h.table.Resolve(c); strings.HasPrefix(spec.Name, "evalsha") {
+	switch spec, _ := h.table.Resolve(c); {
+	case spec.isFCall():
+		s, _, _ = cs.findFunction(string(c.Args[1]))
+	case strings.HasPrefix(spec.Name, "evalsha"):
 		s = h.scripts.get(strings.ToLower(string(c.Args[1]))) // the port fetches one that is not cached
-	} else {
+	default:
 		s, _ = h.scripts.compile(c.Args[1])
 	}
 	if s == nil || s.portRuns.Load() > 0 && s.portRuns.Add(-1) >= 0 {
@@ -209,14 +214,21 @@ func (h leaderScripts) parse(body []byte) (*scriptRequest, error) {
 	return r, nil
 }
 
-// script returns the script of a request, or nil if its source is needed.
+// script returns the script of a request, or nil if its source is needed. It leaves the name of a function in r.Args.
 func (h leaderScripts) script(r *scriptRequest) (*script, error) {
-	digest := string(r.Args[1])
+	digest, compile := string(r.Args[1]), h.forwarded.compile
+	if spec, _ := h.table.Resolve(Command{Args: r.Args}); spec.isFCall() {
+		const n = len(libraryMark) + digestLength
+		if len(digest) < n || !strings.HasPrefix(digest, libraryMark) {
+			return nil, hosting.ErrPortUnfit
+		}
+		digest, r.Args[1], compile = digest[:n], r.Args[1][n:], h.forwarded.compileLibrary
+	}
 	if s := h.scripts.get(digest); s != nil {
 		return s, nil
 	}
 	if len(r.Source) > 0 || digest == digestOf(nil) {
-		return h.forwarded.compile(r.Source)
+		return compile(r.Source)
 	}
 	return h.forwarded.get(digest), nil
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/functions"
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
@@ -37,8 +38,8 @@ var (
 // scriptRunner connects scripts to a connection's overlay. Its library is bound to it, and is costly to
 // build, so runners are pooled. Scripts cannot change the library, so nothing passes from run to run.
 type scriptRunner struct {
-	globals *lua.Table
-	yield   func() error // takeSlice, bound once
+	globals, libraryGlobals *lua.Table
+	yield                   func() error // takeSlice, bound once
 	scriptRun
 }
 
@@ -52,29 +53,37 @@ type scriptRun struct {
 	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
 	replies txnReplies
 	writer  *Writer
+	// registry is set while the top level of a library runs.
+	registry *functions.Registry
+}
+
+// scriptCall is a script or a function with its arguments.
+type scriptCall struct {
+	*script
+	function   string // of a library
+	keys, args [][]byte
+	readOnly   bool
 }
 
 var scriptRunners = sync.Pool{New: func() any {
 	r := &scriptRunner{}
-	r.globals, r.yield = lua.NewRecord("redis", r.library()), r.takeSlice
+	r.globals, r.libraryGlobals, r.yield = lua.NewRecord("redis", redisTable(r.natives())), r.newLibraryGlobals(), r.takeSlice
 	return r
 }}
 
 // runScript runs a script on the overlay and replies. An error of the script is a reply, and its earlier
 // writes stay. Any other error fails the overlay.
-func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
+func (cs *connState) runScript(call scriptCall) {
 	r := scriptRunners.Get().(*scriptRunner)
-	r.scriptRun = scriptRun{cs: cs, readOnly: readOnly, started: time.Now()}
+	r.scriptRun = scriptRun{cs: cs, readOnly: call.readOnly, started: time.Now()}
 	cs.overlay.waited = 0
 	r.writer = NewWriter(&r.replies)
-	r.globals.Set(lua.String("KEYS"), listOf(keys))
-	r.globals.Set(lua.String("ARGV"), listOf(args))
 	db := cs.session.DB()
 	config := lua.Config{Limits: lua.Limits{Steps: scriptSteps, Bytes: scriptBytes}, Globals: r.globals, Seed: rand.Int32()}
 	if cs.forwarded != nil || cs.followsUncommitted {
 		config.Limits.Steps = leaderScriptSteps
 	}
-	err := r.run(s, config)
+	err := r.run(call, config)
 	cs.session.Select(db)
 	r.scriptRun = scriptRun{}
 	r.globals.Set(lua.String("KEYS"), nil)
@@ -83,7 +92,7 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 
 	switch raised, ok := errors.AsType[*lua.Error](err); {
 	case ok:
-		cs.error(uncaughtText(raised, s.digest))
+		cs.error(call.uncaughtText(raised))
 	case errors.Is(err, lua.ErrSteps):
 		cs.overlay.failed = errScriptSteps
 	case errors.Is(err, lua.ErrMemory):
@@ -94,14 +103,19 @@ func (cs *connState) runScript(s *script, keys, args [][]byte, readOnly bool) {
 }
 
 // run runs a script within the memory that all scripts share.
-func (r *scriptRunner) run(s *script, config lua.Config) error {
+func (r *scriptRunner) run(call scriptCall, config lua.Config) error {
 	if pool := r.cs.commands.scriptMemory; pool != nil {
 		r.memory, config.Reserve = pool.Reserve(), r.reserve
 		defer r.memory.Release()
 	}
 	config.Yield = r.yield
 	defer r.slice.End()
-	return s.program.Run(config, r.reply)
+	if call.function != "" {
+		return r.runFunction(call, config)
+	}
+	r.globals.Set(lua.String("KEYS"), listOf(call.keys))
+	r.globals.Set(lua.String("ARGV"), listOf(call.args))
+	return call.program.Run(config, r.reply)
 }
 
 // takeSlice makes the rest of a script long work. Waiting for a time slice does not count as its time.
@@ -123,21 +137,30 @@ func listOf(args [][]byte) *lua.Table {
 }
 
 // uncaughtText returns the reply for an error that a script has not caught.
-func uncaughtText(e *lua.Error, digest string) string {
+func (call scriptCall) uncaughtText(e *lua.Error) string {
+	name, chunk := call.digest, scriptChunk
+	if call.function != "" {
+		name, chunk = call.function, libraryChunk
+	}
+	return fmt.Sprintf("%s script: %s, on @%s:%d.", raisedText(e), name, chunk, e.Line)
+}
+
+// raisedText returns a Lua error as the text of an error reply.
+func raisedText(e *lua.Error) string {
 	text := "ERR " + lua.Describe(e.Value)
 	if t, ok := e.Value.(*lua.Table); ok {
 		text, _ = lua.Text(t.Get(fieldError))
 		text = cmp.Or(text, "ERR unknown error")
 	}
-	return fmt.Sprintf("%s script: %s, on @%s:%d.", text, digest, scriptChunk, e.Line)
+	return text
 }
 
-// library returns the table "redis".
-func (r *scriptRunner) library() *lua.Table {
+// natives returns the functions of the table "redis".
+func (r *scriptRunner) natives() map[string]lua.Native {
 	constant := func(values ...lua.Value) lua.Native {
 		return func(*lua.State, []lua.Value) []lua.Value { return values }
 	}
-	t := lua.NewLibrary(map[string]lua.Native{
+	return map[string]lua.Native{
 		"call": func(s *lua.State, args []lua.Value) []lua.Value {
 			reply, failed := r.call(s, args)
 			if failed {
@@ -154,7 +177,12 @@ func (r *scriptRunner) library() *lua.Table {
 		// The log always has the effects of a script, and there is no debugger.
 		"replicate_commands": constant(lua.Bool(true)), "set_repl": constant(),
 		"breakpoint": constant(lua.Bool(false)), "debug": constant(),
-	})
+	}
+}
+
+// redisTable returns the table "redis", with its functions and constants.
+func redisTable(natives map[string]lua.Native) *lua.Table {
+	t := lua.NewLibrary(natives)
 	for i, name := range []lua.String{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
 		t.Set(name, lua.Number(i))
 	}

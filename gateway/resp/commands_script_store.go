@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/gateway/internal/functions"
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -27,6 +28,8 @@ const (
 	// Each counts scriptOverhead more.
 	scriptCacheBytes = 4 << 20
 	scriptOverhead   = 256
+	// digestLength is the number of hexadecimal digits of a digest.
+	digestLength = 2 * sha1.Size
 	// scriptChunk is the name of a script in error messages.
 	scriptChunk = "user_script"
 )
@@ -42,6 +45,8 @@ type script struct {
 	source  string
 	program *lua.Program
 	size    int // in the cache
+	// library is nil unless this is a library of functions. Its digest then starts with libraryMark.
+	library *functions.Library
 	// hasShebang means that the source starts with #!lua, and noWrites that it has the flag no-writes there.
 	hasShebang, noWrites bool
 	// stored means that the source has been in scriptSpace.
@@ -170,7 +175,7 @@ func (cs *connState) findScript(digest string) (*script, error) {
 
 // storedScript returns the source of a loaded script, or ErrNotFound.
 func (cs *connState) storedScript(digest string) ([]byte, error) {
-	if len(digest) != hex.EncodedLen(sha1.Size) {
+	if len(digest) != digestLength {
 		return nil, space.ErrNotFound
 	}
 	defer cs.asMember()()

@@ -45,7 +45,7 @@
 //   - A watched key that was absent and is absent again counts as unchanged. A key that was written
 //     counts as changed, even if its value is the same.
 //   - Keys and field names are 1 to 1024 bytes long, and a value is at most 1 MiB.
-//   - INCR treats an empty string as 0. Floating-point increments use 64 bits.
+//   - INCR treats an empty string as 0. Floating-point increments have the range of a float64.
 //   - TTLs run on the partition's clock, so setting the system clock of a running member does not
 //     move any expiry. PEXPIRETIME is accurate to a few milliseconds.
 //   - In a space with a memory limit (SPACE.CREATE … MEMORYLIMIT), keys that were not used recently
@@ -60,5 +60,5 @@
 //   - The SUBSCRIBE family cannot be queued in MULTI. Keyspace events and invalidations come from
 //     the changelog, a moment after the reply to the write.
 //   - Lists, sets, sorted sets, streams and bits need a grid at level 10.
-//   - There are no functions, modules, geo or HyperLogLog commands.
+//   - PFADD, PFMERGE and FUNCTION LOAD need a grid at level 16. There are no modules.
 package resp
