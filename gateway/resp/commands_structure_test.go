@@ -3,6 +3,7 @@ package resp
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -106,7 +107,7 @@ func TestLargeStructures(t *testing.T) {
 
 // refuseStructures checks that a port whose selected database cannot hold structures refuses every write of one.
 func (p *portClient) refuseStructures(refusal string) {
-	for _, spec := range structureCommands() {
+	for _, spec := range slices.Concat(structureCommands(), geoCommands().specs, hyperLogLogCommands().specs) {
 		for _, s := range append(spec.Subcommands, spec) {
 			if s.Keys == noKeys {
 				continue
