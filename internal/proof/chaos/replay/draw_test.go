@@ -32,10 +32,14 @@ var pools = map[string]string{
 	"group":   "g|g|g|h",
 	"offset":  "0|1|7|8|13|30|100|-1",
 	"type":    "u1|u8|u16|i5|i32|i64",
+
+	"longitude": "12.75|13.36|15.08",
+	"latitude":  "37.5|38.11|38.79",
 }
 
-// mixedFamilies are the families of keys that also get commands for other types. The two others keep values
-// for which Redis is a valid model: sums that fit into 64 bits, and members of equal score.
+// mixedFamilies are the families of keys that also get commands for other types. The others keep values
+// for which Redis is a valid model at any level: sums that fit into 64 bits, members of equal score, positions on the map,
+// and HyperLogLogs without a cached count.
 var mixedFamilies = []string{"%string", "%hash", "%list", "%set", "%zset", "%stream"}
 
 // command is a drawn command, with its reply once it has been sent.
@@ -56,7 +60,7 @@ func (c command) writes() bool {
 	if len(spec.Subcommands) > 0 {
 		spec = table.Find([]byte(c.args[0] + "|" + c.args[1]))
 	}
-	return spec.Flags&resp.Write != 0 || c.args[0] == "EVAL" || c.args[0] == "EVALSHA"
+	return spec.Flags&resp.Write != 0 || c.args[0] == "EVAL" || c.args[0] == "EVALSHA" || c.args[0] == "FCALL"
 }
 
 func (c command) String() string {

@@ -4,6 +4,7 @@ package replay
 
 import (
 	_ "embed"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -37,14 +38,24 @@ var scripts = map[string]string{
 		table.sort(keys) return keys`,
 }
 
+// library has some of the scripts as functions.
+func library() string {
+	source := "#!lua name=replay\n"
+	for _, f := range [][2]string{{"swap", ""}, {"fail", ""}, {"lengths", "'no-writes'"}} {
+		source += fmt.Sprintf("redis.register_function{function_name='%s', flags={%s}, callback=function(KEYS, ARGV) %s end}\n", f[0], f[1], scripts[f[0]])
+	}
+	return source
+}
+
 // withoutForm gives the reason for each command that has no form. A container stands for its subcommands.
 var withoutForm = []struct{ names, reason string }{
-	{"multi exec discard watch unwatch select hello auth wait script|load", "clients send it around the drawn commands"},
+	{"multi exec discard watch unwatch select hello auth wait script|load function|load", "clients send it around the drawn commands"},
 	{"move scan", "a script calls it, because it needs a second database or a cursor"},
 	{"flushall", "it would clear the other databases of the run"},
 	{"object memory", "its reply is documented to be fixed or an estimate"},
 	{"script|exists script|flush script|kill", "it is documented to depend on the member"},
 	{"script|help xgroup|help xinfo|help", "it uses no keys"},
+	{"function|delete function|dump function|flush function|help function|kill function|list function|restore function|stats", "it uses no keys"},
 	{"readonly readwrite", "it selects reads that may be stale"},
 	{"acl client cluster command config info latency lolwut module quit reset role slowlog time", "it uses no keys"},
 	{"publish spublish pubsub subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe", "it uses no keys"},

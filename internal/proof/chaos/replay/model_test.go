@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -70,13 +71,16 @@ func startModel(t *testing.T) *model {
 		}
 		m.redis = newConn(c)
 		t.Cleanup(func() { c.Close() })
-		return loadScripts(m.redis)
+		return loadScripts(m.redis, space.NewestLevel)
 	})
 	return m
 }
 
-func loadScripts(c *conn) error {
+func loadScripts(c *conn, level space.Level) error {
 	var lines [][]string
+	if level >= space.LevelEviction {
+		lines = append(lines, []string{"FUNCTION", "LOAD", "REPLACE", library()})
+	}
 	for _, source := range scripts {
 		lines = append(lines, []string{"SCRIPT", "LOAD", source})
 	}
@@ -145,6 +149,9 @@ func (m *model) translate(c command) []string {
 		return []string{"EVAL", chosenKey, "0", c.got.text}
 	case name == "APPEND" && isSizeError(c.got):
 		return []string{"EVAL", refusedAppend, "0", c.args[1], strconv.Itoa(m.round.maxValue() - len(c.args[2])), c.got.text}
+	case name == "PFCOUNT" && len(c.args) == 2: // for one key, Redis would store the count in the value
+		c.args = []string{name, c.args[1], c.args[1]}
+		return m.translate(c)
 	case c.scripted:
 		return append([]string{"EVAL", "return redis.pcall(unpack(ARGV))", "0"}, c.args...)
 	}

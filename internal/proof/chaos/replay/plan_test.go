@@ -117,6 +117,7 @@ func (r *round) allows(f form, q *request) bool {
 	interleaved := !q.kind.atomic() && (!q.alone || r.faults)
 	switch {
 	case f.has("structure") && !r.hasStructures(),
+		f.has("level16") && r.level < space.LevelEviction,
 		f.has("strong") && r.db == eventual,
 		f.has("small") && r.size != size{},
 		f.has("plain") && q.kind.atomic(),
@@ -181,7 +182,7 @@ func isFill(f form) bool { return f.has("fill") }
 
 // themes returns those that the database supports.
 func (r *round) themes() [][]form {
-	return filter(themes, func(t []form) bool { return !t[0].has("structure") || r.hasStructures() })
+	return filter(themes, func(t []form) bool { return r.allows(t[0], &request{}) })
 }
 
 // use adds a theme's family of keys to the round, and returns the theme.

@@ -80,7 +80,7 @@ func startStage(t *testing.T, l layout) *stage {
 	first := s.lab.Member(0)
 	if l.secured {
 		must(t, s.lab.StartAll())
-		s.token = s.cli("user", "add", "replay", "own:db*", "--admin", first.Dir())
+		s.token = s.cli("user", "add", "replay", "own:db*", "operate", "--admin", first.Dir())
 		s.level = space.NewestLevel // as every new grid of this tree
 	} else {
 		labtest.StartWhole(t, s.lab)
@@ -135,7 +135,7 @@ func (s *stage) prepare(c *client) error {
 			return err
 		}
 	}
-	return loadScripts(c.conn)
+	return loadScripts(c.conn, s.level)
 }
 
 // connect connects a client of a round to its member. Under faults it goes on to the next that answers.
