@@ -3,6 +3,7 @@ package resp
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -106,7 +107,7 @@ func TestLargeStructures(t *testing.T) {
 
 // refuseStructures checks that a port whose selected database cannot hold structures refuses every write of one.
 func (p *portClient) refuseStructures(refusal string) {
-	for _, spec := range structureCommands() {
+	for _, spec := range slices.Concat(structureCommands(), geoCommands().specs, hyperLogLogCommands().specs) {
 		for _, s := range append(spec.Subcommands, spec) {
 			if s.Keys == noKeys {
 				continue
@@ -123,24 +124,28 @@ func (p *portClient) refuseStructures(refusal string) {
 
 // structureSamples are valid arguments for the commands on structures that take more than numbers. @ is a key.
 var structureSamples = map[string]string{
-	"@ @2 0.001":            "blpop brpop brpoplpush bzpopmin bzpopmax",
-	"@ @2 LEFT LEFT":        "lmove",
-	"@ @2 LEFT LEFT 0.001":  "blmove",
-	"@ @2":                  "sdiffstore sinterstore sunionstore",
-	"@ 1 @2":                "zdiffstore zinterstore zunionstore",
-	"1 @":                   "sintercard zdiff zinter zintercard zunion",
-	"1 @ LEFT":              "lmpop",
-	"0.001 1 @ LEFT":        "blmpop",
-	"1 @ MIN":               "zmpop",
-	"0.001 1 @ MIN":         "bzmpop",
-	"@ - +":                 "zlexcount zrangebylex zremrangebylex zrevrangebylex",
-	"@ BEFORE 1 1":          "linsert",
-	"@ MAXLEN 1":            "xtrim",
-	"STREAMS @ 0":           "xread",
-	"GROUP g c STREAMS @ >": "xreadgroup",
-	"NOT @ @2":              "bitop",
-	"@ SET u8 0 1":          "bitfield",
-	"@ 2":                   "move",
+	"@ @2 0.001":                       "blpop brpop brpoplpush bzpopmin bzpopmax",
+	"@ @2 LEFT LEFT":                   "lmove",
+	"@ @2 LEFT LEFT 0.001":             "blmove",
+	"@ @2":                             "sdiffstore sinterstore sunionstore pfmerge",
+	"@ 1 @2":                           "zdiffstore zinterstore zunionstore",
+	"1 @":                              "sintercard zdiff zinter zintercard zunion",
+	"1 @ LEFT":                         "lmpop",
+	"0.001 1 @ LEFT":                   "blmpop",
+	"1 @ MIN":                          "zmpop",
+	"0.001 1 @ MIN":                    "bzmpop",
+	"@ - +":                            "zlexcount zrangebylex zremrangebylex zrevrangebylex",
+	"@ BEFORE 1 1":                     "linsert",
+	"@ MAXLEN 1":                       "xtrim",
+	"STREAMS @ 0":                      "xread",
+	"GROUP g c STREAMS @ >":            "xreadgroup",
+	"NOT @ @2":                         "bitop",
+	"@ SET u8 0 1":                     "bitfield",
+	"@ 2":                              "move",
+	"@ 1 1 1 m":                        "georadius georadius_ro",
+	"@ 1 1 m":                          "georadiusbymember georadiusbymember_ro",
+	"@ FROMLONLAT 1 1 BYRADIUS 1 m":    "geosearch",
+	"@ @2 FROMLONLAT 1 1 BYRADIUS 1 m": "geosearchstore",
 }
 
 // structureSample returns a valid command with a key, or "" if sampleOf makes one by itself.
