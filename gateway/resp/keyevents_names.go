@@ -36,6 +36,7 @@ var keyEvents = []keyEvent{
 	{"zpopmin", 'z'}, {"zpopmax", 'z'}, {"zinterstore", 'z'}, {"zunionstore", 'z'}, {"zdiffstore", 'z'}, {"zrangestore", 'z'},
 	{"xadd", 't'}, {"xtrim", 't'}, {"xdel", 't'}, {"xsetid", 't'},
 	{"xgroup-create", 't'}, {"xgroup-createconsumer", 't'}, {"xgroup-delconsumer", 't'}, {"xgroup-destroy", 't'}, {"xgroup-setid", 't'},
+	{"restore", 'g'},
 }
 
 // The events with rules of their own.
