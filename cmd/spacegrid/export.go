@@ -9,14 +9,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 func (a *app) exportCommand() *cobra.Command {
 	var values, consistent bool
+	var format string
 	c := &cobra.Command{
 		Use:   "export SPACE [FILE]",
-		Short: "Export the entries of a space as JSON lines",
+		Short: "Export the entries of a space as JSON lines, or the Redis databases as a dump",
 		Long: `Export the entries of a space to a file (compressed if it ends in .gz) or to standard
 output. Each entry becomes a line of JSON from which spacegrid import recreates it. If
 the key is in the space's key field, the line is just the value. Otherwise it includes
@@ -29,11 +31,28 @@ a member fails meanwhile, an export to a file starts again, and one to standard 
 fails. With --consistent=false it goes on instead, but is not of one moment.
 
 The export omits leases, entries that are currently claimed, and the definition of the
-space. To keep those too, use spacegrid store snapshot and spacegrid store load.`,
+space. To keep those too, use spacegrid store snapshot and spacegrid store load.
+
+With only a FILE that ends in .rdb, or with --format rdb, the export is a dump of all Redis
+databases at one moment, with expiries and consumer groups. Redis 7.0 and later, Valkey
+and spacegrid import load it.`,
 		Example: `  spacegrid export cities cities.jsonl.gz
-  spacegrid export customers --values | jq .name`,
+  spacegrid export customers --values | jq .name
+  spacegrid export dump.rdb`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case format != "" && format != formatDump && format != "jsonl":
+				return cli.Usagef("--format %q: use jsonl or %s", format, formatDump)
+			case format == formatDump && len(args) == 2:
+				return cli.Usagef("a dump has all Redis databases: leave out the space, as in spacegrid export dump.rdb")
+			case format == formatDump, format == "" && len(args) == 1 && isDumpName(args[0]):
+				if handled, err := a.exportAsDump(c, args[0], format == formatDump); handled {
+					return err
+				}
+			case format == "" && len(args) == 2 && isDumpName(args[1]):
+				a.Notef("warning: the file gets JSON lines, despite its name; for a dump of Redis, leave out the space")
+			}
 			path := "-"
 			if len(args) == 2 {
 				path = args[1]
@@ -43,6 +62,7 @@ space. To keep those too, use spacegrid store snapshot and spacegrid store load.
 	}
 	c.Flags().BoolVar(&values, "values", false, "export only values, for other programs; keys that are not stored in a field are lost")
 	c.Flags().BoolVar(&consistent, "consistent", true, "read all partitions at one moment")
+	c.Flags().StringVar(&format, "format", "", "jsonl, or rdb for a dump of Redis; by default rdb if the only argument ends in .rdb")
 	return c
 }
 

@@ -43,7 +43,7 @@ type importFlags struct {
 	sheet              string
 	indexes            []string
 	types              []string
-	skipBad            bool
+	skipBad, dryRun    bool
 	encoding           string
 	separator          string
 	decimal            string
@@ -57,7 +57,7 @@ func (a *app) importCommand() *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import SPACE FILE",
-		Short: "Import the rows of a file or a PostgreSQL table as entries",
+		Short: "Import the rows of a file or a PostgreSQL table, or a dump of Redis",
 		Long: `Import the rows of a CSV, JSON or .xlsx file as entries. CSV and JSON may be compressed
 (.gz), and - reads standard input. A sheet of a workbook is read like a CSV file. If the
 space does not exist, it is created when the first row is written.
@@ -90,21 +90,35 @@ supports comparisons, ranges and prefixes: section,price:ordered.
 
 With --from instead of FILE, the rows come from a PostgreSQL table (--table) or query
 (--query), in one read-only transaction. Types, the key and the indexes come from the
-database. A query, or a table without a primary key, needs --key.`,
+database. A query, or a table without a primary key, needs --key.
+
+A dump of Redis or Valkey takes no SPACE: its keys go into the Redis databases, and
+replace keys of the same name. The whole file is checked first, so a damaged one writes
+nothing. Each key that would not arrive whole is named and left out, and the exit status
+is then 1. --dry-run only checks. Pass --format rdb unless the name ends in .rdb.`,
 		Example: `  spacegrid import airports airports.csv --key iata
   spacegrid import cities cities.jsonl.gz --key id --index country
   spacegrid import strikes birdstrikes.csv --index 'Origin State,Flight Date:ordered'
   spacegrid import sales umsatz.csv --dates dmy --decimal ,
   spacegrid import customers --from env:SHOP_DSN --table customers
-  spacegrid import open --from env:SHOP_DSN --query "SELECT * FROM orders WHERE NOT paid" --key id`,
+  spacegrid import open --from env:SHOP_DSN --query "SELECT * FROM orders WHERE NOT paid" --key id
+  spacegrid import dump.rdb --dry-run`,
 		Args: func(c *cobra.Command, args []string) error {
-			if f.fromDatabase() {
+			if f.fromDatabase() || f.fromDump(args) {
 				return cobra.ExactArgs(1)(c, args)
 			}
 			return cobra.ExactArgs(2)(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if f.fromDatabase() {
+			switch {
+			case f.fromDump(args):
+				if err := refuseFlags(c, "format", "dry-run"); err != nil {
+					return err
+				}
+				return a.importDump(c.Context(), args[0], f.dryRun)
+			case f.dryRun:
+				return cli.Usagef("--dry-run applies only to a dump of Redis, which takes no SPACE: spacegrid import dump.rdb --dry-run")
+			case f.fromDatabase():
 				return a.importDatabase(c, args[0], &f)
 			}
 			return a.importFile(c.Context(), args[0], args[1], &f)
@@ -112,11 +126,12 @@ database. A query, or a table without a primary key, needs --key.`,
 	}
 	c.Flags().StringVar(&f.key, "key", "", "key field, which may be nested (customer.id) or composite (order,line); by default keys are generated")
 	c.Flags().StringVar(&f.duplicates, "duplicates", duplicatesWarn, "how to handle duplicate keys: warn keeps the last row and counts the others, refuse writes nothing")
-	c.Flags().StringVar(&f.format, "format", "", "csv, jsonl or xlsx; by default detected from the file's name or first lines")
+	c.Flags().StringVar(&f.format, "format", "", "csv, jsonl, xlsx or rdb; by default detected from the file's name or first lines")
 	c.Flags().StringVar(&f.sheet, "sheet", "", "sheet of an .xlsx workbook; by default the first visible one")
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index for a new space, on one or more fields, optionally ordered: a,b:ordered (repeatable)")
 	c.Flags().StringArrayVar(&f.types, "type", nil, "override the inferred type of a CSV column: zip=text")
 	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip invalid rows and count them")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "for a dump of Redis: name the keys that would be left out, and write nothing")
 	c.Flags().StringVar(&f.encoding, "encoding", "", "encoding of the file if it is not UTF-8, such as windows-1252")
 	c.Flags().StringVar(&f.separator, "separator", "", "CSV separator: comma, semicolon, tab, pipe or another character")
 	c.Flags().IntVar(&f.layout.Header, "header", 0, "number of the CSV row that holds the column names")
@@ -128,6 +143,11 @@ database. A query, or a table without a primary key, needs --key.`,
 	c.Flags().StringVar(&f.table, "table", "", "with --from: the table or view to import, as name or schema.name")
 	c.Flags().StringVar(&f.query, "query", "", "with --from: the SELECT statement whose rows to import")
 	return c
+}
+
+// fromDump reports whether the command names a dump of Redis.
+func (f *importFlags) fromDump(args []string) bool {
+	return f.format == formatDump || f.format == "" && !f.fromDatabase() && len(args) == 1 && isDumpName(args[0])
 }
 
 // parse reads the flags that describe a table.
@@ -192,6 +212,9 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 		return err
 	}
 	defer in.close()
+	if isDumpName(path) && holdsDump(in) {
+		return cli.Usagef("%s is a dump of Redis, whose keys go into the Redis databases: leave out the space, as in spacegrid import dump.rdb", path)
+	}
 	notes, err := in.convertWorkbook(f)
 	if err != nil {
 		return err

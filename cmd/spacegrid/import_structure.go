@@ -12,6 +12,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
 )
 
+// elementsInARow is how many elements count as one row of a batch.
+const elementsInARow = 16
+
 // structureLine is a line of a structure: its entry, or some of its elements.
 type structureLine struct {
 	root *structure.Root // nil in a line of elements
@@ -101,7 +104,6 @@ func (l *entryLine) add(b *grid.Batch, id space.ID) (at int) {
 
 // weight is how many rows a line counts as in a batch. A command changes a limited number of elements.
 func (l *entryLine) weight() int {
-	const elementsInARow = 16
 	if l.structure == nil {
 		return 1
 	}

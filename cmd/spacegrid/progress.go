@@ -22,7 +22,8 @@ const (
 // elsewhere.
 type progress struct {
 	a     *app
-	total int64 // bytes or rows of the input, which may be an estimate; 0 or less if unknown
+	unit  string // what is counted
+	total int64  // bytes or rows of the input, which may be an estimate; 0 or less if unknown
 	read  func() int64
 	start time.Time
 	last  time.Time
@@ -31,7 +32,7 @@ type progress struct {
 
 func newProgress(a *app, total int64, read func() int64) *progress {
 	now := time.Now()
-	return &progress{a: a, total: total, read: read, start: now, last: now}
+	return &progress{a: a, unit: "rows", total: total, read: read, start: now, last: now}
 }
 
 func (p *progress) seconds() float64 { return time.Since(p.start).Seconds() }
@@ -44,7 +45,7 @@ func (p *progress) at(rows int) {
 	}
 	p.last = now
 	elapsed := now.Sub(p.start)
-	text, bar := fmt.Sprintf("%d rows, %.0f rows/s", rows, float64(rows)/elapsed.Seconds()), ""
+	text, bar := fmt.Sprintf("%d %s, %.0f %[2]s/s", rows, p.unit, float64(rows)/elapsed.Seconds()), ""
 	if done := p.read(); done > 0 && done <= p.total {
 		left := time.Duration(float64(elapsed) * float64(p.total-done) / float64(done))
 		text += fmt.Sprintf(", %d %%, %s left", 100*done/p.total, left.Round(time.Second))
@@ -59,9 +60,15 @@ func (p *progress) at(rows int) {
 
 // end reports the sum.
 func (p *progress) end(rows int) {
+	s := p.seconds()
+	p.note("%d %s in %.1f s, %.0f %[2]s/s", rows, p.unit, s, float64(rows)/s)
+}
+
+// note prints a line in place of the bar.
+func (p *progress) note(format string, args ...any) {
 	if p.drawn {
 		fmt.Fprint(p.a.Err, clearLine)
 	}
-	s := p.seconds()
-	p.a.Notef("%d rows in %.1f s, %.0f rows/s", rows, s, float64(rows)/s)
+	p.drawn = false
+	p.a.Notef(format, args...)
 }
