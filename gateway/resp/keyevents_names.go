@@ -37,6 +37,7 @@ var keyEvents = []keyEvent{
 	{"xadd", 't'}, {"xtrim", 't'}, {"xdel", 't'}, {"xsetid", 't'},
 	{"xgroup-create", 't'}, {"xgroup-createconsumer", 't'}, {"xgroup-delconsumer", 't'}, {"xgroup-destroy", 't'}, {"xgroup-setid", 't'},
 	{"pfadd", '$'}, {"geosearchstore", 'z'}, {"georadiusstore", 'z'},
+	{"restore", 'g'},
 }
 
 // The events with rules of their own.
