@@ -94,10 +94,23 @@ func (t *trackingTable) note(c *trackingClient, k trackedKey) {
 }
 
 func (t *trackingTable) forget(c *trackingClient, k trackedKey) {
-	delete(c.keys, k)
-	t.bytes -= len(k.key) + trackedKeyOverhead
-	if t.readers[k] = slices.DeleteFunc(t.readers[k], func(other *trackingClient) bool { return other == c }); len(t.readers[k]) == 0 {
+	t.forgetReaders(k, func(other *trackingClient) bool { return other == c })
+}
+
+// forgetReaders takes a key from the chosen clients in one pass, because thousands may have read it.
+func (t *trackingTable) forgetReaders(k trackedKey, chosen func(*trackingClient) bool) {
+	kept := slices.DeleteFunc(t.readers[k], func(c *trackingClient) bool {
+		if !chosen(c) {
+			return false
+		}
+		delete(c.keys, k)
+		t.bytes -= len(k.key) + trackedKeyOverhead
+		return true
+	})
+	if len(kept) == 0 {
 		delete(t.readers, k)
+	} else {
+		t.readers[k] = kept
 	}
 }
 
@@ -116,11 +129,13 @@ func (t *trackingTable) changed(db int, change *space.Change) {
 		return
 	}
 	k, origin := trackedKey{db, string(change.Key)}, change.Label().Origin
-	for _, c := range slices.Clone(t.readers[k]) {
-		if !c.noLoop || c.origin != origin {
-			t.invalidate(c, k)
+	t.forgetReaders(k, func(c *trackingClient) bool {
+		told := !c.noLoop || c.origin != origin
+		if told {
+			c.send([]string{k.key})
 		}
-	}
+		return told
+	})
 	for _, c := range t.broadcasts {
 		switch {
 		case c.noLoop && c.origin == origin, len(c.changed) > 0 && c.changed[len(c.changed)-1] == k.key:
