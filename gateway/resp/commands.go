@@ -243,6 +243,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	}
 	cs.acquireBuffer()
 	cs.labels.events = h.feed.events().on()
+	cs.barrier = waiterBarrier{since: h.blocked.waiters.Now()}
 	defer func() {
 		cs.leave(cs.timedFrom - began)
 		cs.counts.end(&h.meters, cs.timedFrom-began)
@@ -255,6 +256,9 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		}
 		cs.counts.begin()
 		cs.dispatch(commands[i])
+		if cs.barrier.written != nil && len(cs.pending) == 0 { // the command has run, and was not staged
+			cs.announceWrites()
+		}
 		if cs.counts.dispatched(); s.Closing() {
 			return
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -35,8 +36,11 @@ var (
 
 // blockingCommand is a command that can wait for elements.
 type blockingCommand interface {
-	// try makes one attempt, and writes no reply. blocked says that it is not the first.
-	try(cs *connState, blocked bool) (done bool, err error)
+	// try makes one attempt, and writes no reply. blocked says that it is not the first. If turn is not nil, the
+	// attempt may take elements only from that key, because others may be ahead at the other keys.
+	try(cs *connState, blocked bool, turn []byte) (done bool, err error)
+	// demand says what the command waits for.
+	demand() structop.Demand
 	// undo gives back what the last try has taken.
 	undo(cs *connState) error
 }
@@ -44,6 +48,7 @@ type blockingCommand interface {
 // blockedClients are the connections of a port that wait for elements.
 type blockedClients struct {
 	waiters structop.Waiters
+	queued  atomic.Int64 // those that have their places among the waiters
 
 	mu      sync.Mutex
 	cancels map[uint64]context.CancelCauseFunc // by session
@@ -70,11 +75,7 @@ func (b *blockedClients) end(id uint64, cause error) bool {
 	return ok
 }
 
-func (b *blockedClients) count() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.cancels)
-}
+func (b *blockedClients) count() int64 { return b.queued.Load() }
 
 func clientUnblock(cs *connState, c Command) {
 	a, cause := &argReader{rest: c.Args[3:]}, errWaitTimeout
@@ -105,9 +106,9 @@ func (a *argReader) timeoutSeconds(arg []byte) time.Duration {
 }
 
 // await tries a command until it is done, and then returns true for the caller to reply. Otherwise it writes a null
-// array or an error itself. Inside a transaction it tries only once.
+// array or an error itself, or ends the connection if the client has closed its side. Inside a transaction it tries only once.
 func (cs *connState) await(c Command, keys [][]byte, timeout time.Duration, b blockingCommand) bool {
-	done, err := b.try(cs, false)
+	done, err := b.try(cs, false, nil)
 	if !done && timeout != noWait && cs.overlay == nil && (err == nil || isPassing(err)) {
 		err = cs.block(c, keys, timeout, b, err != nil)
 		done = err == nil
@@ -118,12 +119,20 @@ func (cs *connState) await(c Command, keys [][]byte, timeout time.Duration, b bl
 		cs.out.NullArray()
 	case errors.Is(err, errUnblocked):
 		cs.error("UNBLOCKED client unblocked via CLIENT UNBLOCK")
-	case errors.Is(err, errClientGone):
+	case errors.Is(err, errClientGone) && cs.commands.isDraining():
 		cs.error(textUnblocked)
+	case errors.Is(err, errClientGone): // a client that still reads would report a reply as an error
+		cs.session.Close()
 	default:
 		cs.failRequest(err, nil)
 	}
 	return done
+}
+
+// isDraining reports whether the port is shutting down.
+func (h *Commands) isDraining() bool {
+	server := h.server.Load()
+	return server != nil && server.draining.Load()
 }
 
 // isPassing reports whether a try has had no effect, and may succeed if it is repeated.
@@ -174,18 +183,30 @@ func (cs *connState) waitLimits(ctx context.Context, c Command, timeout time.Dur
 	}
 }
 
-// retry tries a command whenever one of its keys may have new elements, and after every passing error.
+// retry tries a command in each of its turns, and after every passing error. It keeps its place in the queues
+// throughout.
 func (cs *connState) retry(ctx context.Context, keys [][]byte, b blockingCommand, failed bool) error {
-	for tried := !failed; ctx.Err() == nil; tried = false {
-		id, err := cs.structureSpace()
-		if err == nil {
-			err = cs.commands.blocked.waiters.Wait(ctx, id, keys, func() (bool, error) {
-				if tried { // Wait begins with a try, which the caller has just made
-					tried = false
-					return false, nil
-				}
-				return b.try(cs, true)
-			})
+	id, err := cs.structureSpace()
+	for ; isPassing(err); id, err = cs.structureSpace() {
+		if failed = true; !backoff.Pause(ctx, blockedRetryPause) {
+			return context.Cause(ctx)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	blocked := &cs.commands.blocked
+	waiter := blocked.waiters.Join(id, keys, b.demand())
+	defer waiter.Leave()
+	blocked.queued.Add(1)
+	defer blocked.queued.Add(-1)
+	for ; ctx.Err() == nil; failed = true {
+		done := false
+		if failed {
+			done, err = b.try(cs, true, nil)
+		}
+		if !done && err == nil {
+			err = waiter.Wait(ctx, func(key []byte) (bool, error) { return b.try(cs, true, key) })
 		}
 		if !isPassing(err) {
 			return err

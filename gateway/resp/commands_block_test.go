@@ -19,10 +19,15 @@ import (
 
 // portOf serves a grid in virtual time, and returns a function that connects to that one port.
 func portOf(t *testing.T, g *grid.Grid) (connect func() *portClient) {
+	return serveInMemory(t, NewCommands(CommandsConfig{Grid: g, Logger: quiet()}))
+}
+
+// serveInMemory is portOf for a handler.
+func serveInMemory(t *testing.T, h *Commands) (connect func() *portClient) {
 	network := wire.NewNetwork()
 	l, err := network.Listen("port:1")
 	accesstest.Must(t, err)
-	s := New(Config{Handler: NewCommands(CommandsConfig{Grid: g, Logger: quiet()}), Logger: quiet()})
+	s := New(Config{Handler: h, Logger: quiet()})
 	go s.Serve(l)
 	t.Cleanup(func() { s.Close() })
 	return func() *portClient {

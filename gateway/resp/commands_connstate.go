@@ -78,6 +78,7 @@ type connState struct {
 	counts    pipelineCounts
 	login     loginState
 	admission admissionState
+	barrier   waiterBarrier
 	// timedFrom is the port's uptime at the start of the timed batch, and blockedFor how long that has been blocked.
 	timedFrom, blockedFor time.Duration
 	// lastSpec is the latest command, or nil if it was unknown.
@@ -232,6 +233,9 @@ func (cs *connState) dispatch(c Command) {
 	if cs.admission.refusal != "" && cs.shed(spec) {
 		return
 	}
+	if cs.mayMeetWaiters() {
+		cs.passBarrier(spec, c)
+	}
 	if cs.tracking != nil {
 		cs.trackCommand(spec, c)
 	}
@@ -295,6 +299,9 @@ func (cs *connState) flush() {
 	ctx := cs.setContext(cs.databaseContext()) // SELECT flushes, so a batch has one database
 	if cs.batch != nil {
 		cs.run(cs.batch)
+	}
+	if cs.barrier.written != nil && cs.overlay == nil {
+		cs.announceWrites()
 	}
 	cs.writeReplies()
 	cs.setContext(ctx)
@@ -451,6 +458,9 @@ func (cs *connState) do(op space.Op) int {
 	}
 	if op.Space = id; op.Code == space.OpChange && op.Kind == space.KindFields {
 		op.Limit = cmp.Or(int(cs.spaces.hashLimits[cs.session.DB()]), op.Limit)
+	}
+	if op.Code == space.OpTake { // the consumers of a stream's groups must learn that it is gone
+		cs.noteWrite(op.Key)
 	}
 	if cs.labels.name != "" {
 		return cs.doLabelled(op)

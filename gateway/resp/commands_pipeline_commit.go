@@ -13,6 +13,7 @@ import (
 //
 //   - If one fails as a whole, those before it commit. It then is the first of the next attempt, and if it fails there
 //     too, it runs alone. So every such error comes from the ordinary route.
+//   - One that blocked clients come before ends the shared commit too: see commands_block_order.go.
 //   - After a conflict all run again.
 //   - If the commit is refused, nothing has taken effect, and all run one by one.
 //   - If its outcome is unknown, each gets that error, and none runs again.
@@ -37,7 +38,11 @@ func (cs *connState) shareCommit(pipeline []Command) (answered, apart int) {
 	cs.finishTimed()
 	_, cs.lastSpec = cs.commands.table.lookup(pipeline[0])
 	cs.session.setCommand(cs.lastSpec)
+	if cs.mayMeetWaiters() {
+		cs.yieldToWaiters(txns[0].commands()...)
+	}
 	replies, err := cs.commitShared(txns)
+	cs.announceWrites()
 	switch {
 	case err == nil, errors.Is(err, grid.ErrIndeterminate):
 		for i, x := range replies {
@@ -70,7 +75,7 @@ func (cs *connState) commitShared(txns []pipelinedTxn) (replies []*txnReplies, e
 	err = cs.commands.grid.Transact(cs.txnContext(port, true), func(tx *grid.Tx) error {
 		if cs.followsUncommitted = port.Step > 0; !cs.followsUncommitted {
 			replies, bytes = replies[:0], 0
-		} else if bytes >= sharedReplyBytes || time.Since(firstRan) >= sharedRunTime {
+		} else if bytes >= sharedReplyBytes || time.Since(firstRan) >= sharedRunTime || cs.mustYield(txns[port.Step].commands()) {
 			return errEndsSharedCommit
 		}
 		x, err := cs.buildOverlay(tx, txns[port.Step].commands(), nil)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 // Commands that pop from the first of several keys that has elements, or move an element between lists. Each has a
@@ -79,28 +80,34 @@ func popFirst(kind structure.Kind, parse func(*argReader, *multiPop)) commandAct
 	return commandAction{standalone: run, onOverlay: run}
 }
 
-func (p *multiPop) try(cs *connState, blocked bool) (done bool, err error) {
+func (p *multiPop) demand() structop.Demand { return structop.Demand{Kind: p.kind, FromEnd: p.fromEnd} }
+
+func (p *multiPop) try(cs *connState, blocked bool, turn []byte) (done bool, err error) {
 	// A worker with a backlog saves the read.
 	if cs.popBacklog && !blocked {
-		if done, err = p.popFrom(cs, 0); done || err != nil {
+		if done, err = p.popFrom(cs, p.keys[0]); done || err != nil {
 			return done, err
 		}
 	}
-	found, err := cs.summaries(p.keys...)
+	keys := p.keys
+	if turn != nil {
+		keys = [][]byte{turn}
+	}
+	found, err := cs.summaries(keys...)
 	for i := 0; i < len(found) && !done && err == nil; i++ {
 		if wrong := found[i].check(p.kind); wrong != nil && !blocked {
 			err = wrong
 		} else if wrong == nil && found[i].exists {
-			done, err = p.popFrom(cs, i)
+			done, err = p.popFrom(cs, keys[i])
 		}
 	}
 	return done, err
 }
 
-func (p *multiPop) popFrom(cs *connState, i int) (done bool, err error) {
-	p.key = p.keys[i]
+func (p *multiPop) popFrom(cs *connState, key []byte) (done bool, err error) {
+	p.key = key
 	p.popped, err = cs.request(p.key, popRequest(p.kind, p.count, p.fromEnd))
-	cs.popBacklog = i == 0 && p.popped.Len > 0
+	cs.popBacklog = bytes.Equal(key, p.keys[0]) && p.popped.Len > 0
 	return len(p.popped.Elements) > 0, err
 }
 
@@ -178,8 +185,8 @@ func (f moveForm) onOverlay(cs *connState, c Command) {
 }
 
 func (f moveForm) standalone(cs *connState, c Command) {
-	_, _, timeout, refusal := f.parse(c)
-	m := &listMove{c: c}
+	fromEnd, _, timeout, refusal := f.parse(c)
+	m := &listMove{c: c, fromEnd: fromEnd}
 	switch {
 	case refusal != "":
 		cs.error(refusal)
@@ -194,11 +201,16 @@ func (f moveForm) standalone(cs *connState, c Command) {
 
 // listMove is a blocking move. Each try is a transaction.
 type listMove struct {
-	c     Command
-	reply []byte
+	c       Command
+	fromEnd bool
+	reply   []byte
 }
 
-func (m *listMove) try(cs *connState, blocked bool) (done bool, err error) {
+func (m *listMove) demand() structop.Demand {
+	return structop.Demand{Kind: structure.List, FromEnd: m.fromEnd}
+}
+
+func (m *listMove) try(cs *connState, blocked bool, _ []byte) (done bool, err error) {
 	found, err := cs.summaries(m.c.Args[1])
 	if err != nil || !found[0].exists || blocked && found[0].check(structure.List) != nil {
 		return false, err

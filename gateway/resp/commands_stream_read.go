@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
 
 // XREAD and XREADGROUP. Outside a transaction each stream is read by itself.
@@ -92,8 +94,15 @@ func (x *streamRead) cursor(arg []byte, last structure.StreamID) (streamCursor, 
 	return streamCursor{}, replyError(textStreamID)
 }
 
-func (x *streamRead) try(cs *connState, blocked bool) (done bool, err error) {
+func (x *streamRead) demand() structop.Demand {
+	return structop.Demand{Kind: structure.Stream, Grouped: x.grouped, Group: string(x.group)}
+}
+
+func (x *streamRead) try(cs *connState, blocked bool, turn []byte) (done bool, err error) {
 	ready, err := x.look(cs, blocked)
+	if x.grouped && turn != nil {
+		ready = slices.DeleteFunc(ready, func(i int) bool { return !bytes.Equal(x.keys[i], turn) })
+	}
 	if err != nil || len(ready) == 0 {
 		return false, err
 	}

@@ -157,6 +157,8 @@ func (cs *connState) doRequest(key []byte, req structure.Request) int {
 	}
 	if !structure.Writes(req) {
 		cs.buf.reads.add(key)
+	} else if endsWaits(req) {
+		cs.noteWrite(key)
 	}
 	return cs.do(op)
 }

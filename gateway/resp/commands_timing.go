@@ -101,6 +101,7 @@ func (cs *connState) waiting() (context.Context, func()) {
 	ctx, done := cs.session.Waiting(cs.ctx)
 	return ctx, func() {
 		done()
+		cs.barrier.since = cs.commands.blocked.waiters.Now()
 		cs.blockedFor += cs.commands.uptime() - began
 	}
 }
