@@ -61,6 +61,7 @@ func evalStandalone(cs *connState, c Command) {
 		cs.execOneOnOverlay(c)
 	default:
 		cs.commands.transactions.Leader.Add(1)
+		cs.noteDeclaredKeys(c)
 		cs.afterCommit(x)
 		cs.out.encoded(x.encoded)
 	}
