@@ -243,6 +243,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 				if in.n.cfg.Store != nil && !arrives && !p.storeHasArchive(marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
+				in.n.monitor.Expired.Add(p.TakeExpired())
 				ps := p.Status()
 				v.Entries += ps.Entries
 				v.Bytes += ps.Bytes

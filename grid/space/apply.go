@@ -735,7 +735,9 @@ func (p *Partition) expire(limit int) {
 			if !found {
 				panic("space: a lease names an entry that is not there")
 			}
-			p.expireEntry(sp, r)
+			if p.expireEntry(sp, r); sp.def.Shape == ShapeAny {
+				p.expiredEntries.Add(1)
+			}
 			limit--
 		}
 	}

@@ -47,6 +47,7 @@ type Partition struct {
 	readers  readerState
 	// archivedEntries is the number of archived entries, for other goroutines.
 	archivedEntries atomic.Int64
+	expiredEntries  atomic.Int64                  // see TakeExpired
 	backlogs        atomic.Pointer[[]sinkBacklog] // replaced, never changed
 
 	seed maphash.Seed // of key tables and indexes; never leaves the process

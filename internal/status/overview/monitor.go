@@ -42,6 +42,8 @@ type Monitor struct {
 	Embedded       meter.EmbeddedCalls
 	Usage          meter.Usage
 	Ages           Ages
+	// Expired counts the keys of databases that have expired on this member's replicas, up to the last Sample.
+	Expired atomic.Int64
 
 	source  Source
 	life    uint64
