@@ -66,6 +66,11 @@ func (b *Bus) Check(ctx context.Context, m *Message) error {
 	if err := cmp.Or(m.validate(), access.From(ctx).Check(access.Need{Right: access.Publish, Name: m.To.Name})); err != nil {
 		return err
 	}
+	if m.To == (Topic{Channel, SwitchMasterChannel}) {
+		if err := access.From(ctx).Check(access.Need{Right: access.Operate}); err != nil {
+			return err
+		}
+	}
 	return b.Ready(ctx)
 }
 

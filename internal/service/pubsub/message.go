@@ -19,6 +19,12 @@ const (
 	// MaxQueueBytes limits the messages that wait for one subscriber. Beyond it the subscriber is ended.
 	MaxQueueBytes = 8 << 20
 
+	// SwitchMasterChannel tells the Sentinel clients of Redis to move to another address. Every user may subscribe to
+	// it, and to reconfiguredChannel, which go-redis names in the same command. Only operators may publish to it, since
+	// clients take their passwords to that address.
+	SwitchMasterChannel = "+switch-master"
+	reconfiguredChannel = "+replica-reconf-done"
+
 	// messageOverhead is what a queued message counts beside its bytes, so that empty ones are bounded too.
 	messageOverhead = 64
 )
@@ -66,6 +72,9 @@ type Topic struct {
 func (t Topic) Need() access.Need {
 	if t.Kind == Pattern {
 		return access.Need{Right: access.Subscribe, Name: glob.Prefix(t.Name) + "*"}
+	}
+	if t.Kind == Channel && (t.Name == SwitchMasterChannel || t.Name == reconfiguredChannel) {
+		return access.Need{Right: access.LoggedIn}
 	}
 	return access.Need{Right: access.Subscribe, Name: t.Name}
 }
