@@ -46,6 +46,9 @@ type CommandsConfig struct {
 	// It is then atomic, takes three round trips instead of one, and has the limits of a
 	// transaction. Default false: MSET is atomic within each partition.
 	AtomicMSET bool
+	// SentinelNames are the names under which SENTINEL MASTERS lists the grid. Some clients, such as redis-py,
+	// look for their master there. The other SENTINEL commands accept any name. Default: "mymaster".
+	SentinelNames []string
 	// Authenticate reports whether password is valid for user. Default: there are no users or
 	// passwords. A secured grid uses its own users and never calls this function.
 	Authenticate func(user, password string) bool
@@ -78,6 +81,8 @@ type Commands struct {
 	setting  configSettings
 	keyspace keyspaceCache
 	status   clusterStatusCache
+	masters  masterFinder
+	monitors monitorList
 	meters   opMeters
 	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
@@ -98,10 +103,15 @@ type Commands struct {
 	// uptime returns the time since started. It reads one clock, where time.Now reads two.
 	uptime       func() time.Duration
 	slowLog      *slowlog.Log
+	latency      latencyHistory
+	lookups      lookupTotals
+	rates        rateSampler
 	commandStats *cmdstats.Table
 	statsIDs     map[*Spec]cmdstats.ID
 	statsNames   []string              // by ID, less 1
 	statsAtReset atomic.Pointer[Stats] // at the last CONFIG RESETSTAT
+	// expiredAtReset is the member's count of expired keys at that time, and refusedLogins the count since.
+	expiredAtReset, refusedLogins atomic.Int64
 
 	bus  *pubsub.Bus // nil if the grid is remote
 	feed keyFeed
@@ -164,9 +174,13 @@ func NewCommands(config CommandsConfig) *Commands {
 	if config.Version == "" {
 		config.Version = "dev"
 	}
+	if len(config.SentinelNames) == 0 {
+		config.SentinelNames = []string{defaultSentinelName}
+	}
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID(), scriptTimeout: scriptTime}
 	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
+	h.masters.commands = h
 	h.scans = admission.NewLongWork(admission.LongWorkSlots(), pageLease)
 	h.meters = metersOf(config.Grid)
 	h.uptime, h.slowLog = func() time.Duration { return time.Since(h.started) }, slowlog.New()
@@ -246,6 +260,7 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 	cs.barrier = waiterBarrier{since: h.blocked.waiters.Now()}
 	defer func() {
 		cs.leave(cs.timedFrom - began)
+		h.lookups.take(&cs.lookups.lookupCounts)
 		cs.counts.end(&h.meters, cs.timedFrom-began)
 	}()
 	for i, apartUntil := 0, 0; i < len(commands); {
@@ -256,6 +271,9 @@ func (h *Commands) Serve(ctx context.Context, s *Session, commands []Command) {
 		}
 		cs.counts.begin()
 		cs.dispatch(commands[i])
+		if cs.replies >= skipsNext {
+			cs.advanceSkip()
+		}
 		if cs.barrier.written != nil && len(cs.pending) == 0 { // the command has run, and was not staged
 			cs.announceWrites()
 		}
@@ -275,6 +293,7 @@ func (h *Commands) Closed(s *Session) {
 	if cs, ok := s.State.(*connState); ok {
 		cs.endSubscriptions()
 		cs.endTracking()
+		cs.endMonitor()
 		cs.login.end()
 		cs.admission.end()
 	}

@@ -28,7 +28,7 @@ func connectionActions() map[string]commandAction {
 		"client|no-evict":     {local: onOff},
 		"client|no-touch":     {local: onOff},
 		"client|pause":        {local: noPause},
-		"client|reply":        {local: clientReply},
+		"client|reply":        {unbatched: clientReply, local: queuedClientReply},
 		"client|setinfo":      {local: clientSetInfo},
 		"client|setname":      {local: clientSetName},
 		"client|tracking":     {local: clientTracking},
@@ -96,6 +96,7 @@ func (cs *connState) authenticate(user, password string, welcome func()) {
 	}
 	check := cs.commands.config.Authenticate
 	if check == nil && user != DefaultUser || check != nil && !check(user, password) {
+		cs.commands.refusedLogins.Add(1)
 		cs.error(textWrongPass)
 		return
 	}
@@ -176,6 +177,8 @@ func (cs *connState) pair(key, value string) {
 func reset(cs *connState, _ Command) {
 	cs.endSubscriptions()
 	cs.endTracking()
+	cs.endMonitor()
+	cs.setReplies(repliesOn)
 	cs.session.pushes.drain(cs.out) // while the client still expects pushes
 	cs.session.Queue, cs.watched, cs.readOnly = nil, nil, false
 	cs.session.Select(0)
@@ -270,8 +273,11 @@ func (c *Client) line(now time.Time) string {
 		command = c.command.Name
 	}
 	flags, redirect := "", int64(-1)
+	if c.monitoring {
+		flags = "O"
+	}
 	if c.subscribed() {
-		flags = "P"
+		flags += "P"
 	}
 	if t := c.tracking; t.on {
 		if flags, redirect = flags+"t", t.redirect; t.broadcast {
@@ -426,14 +432,6 @@ func onOff(cs *connState, c Command) {
 		return
 	}
 	cs.out.OK()
-}
-
-func clientReply(cs *connState, c Command) {
-	if isWord(c.Args[2], "ON") {
-		cs.out.OK()
-		return
-	}
-	cs.error("ERR replies cannot be turned off: read and drop them")
 }
 
 func noPause(cs *connState, _ Command) {

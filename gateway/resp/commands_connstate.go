@@ -86,7 +86,10 @@ type connState struct {
 
 	subscriptions *connSubscriptions // nil without any
 	tracking      *trackingClient    // nil unless tracking is on
+	monitor       *monitorClient     // nil without MONITOR
 	labels        writeLabels
+	lookups       lookupCounter
+	replies       replyMode
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -162,6 +165,7 @@ type pendingReply struct {
 	c     Command
 	text  string
 	ref   commandRef
+	reads bool // its operations count as lookups
 }
 
 // emptiedHash identifies a hash that a command left without fields. It owns its key.
@@ -242,6 +246,9 @@ func (cs *connState) dispatch(c Command) {
 	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
 	cs.counts.current.ran = cs.session.Queue == nil || a.immediate
+	if cs.commands.monitored() && cs.counts.current.ran {
+		cs.showDispatched(spec, c)
+	}
 	switch {
 	case !cs.counts.current.ran:
 		cs.queue(c, spec, stepwise && a.onOverlay == nil)
@@ -312,10 +319,13 @@ func (cs *connState) flush() {
 func (cs *connState) writeReplies() {
 	current := cs.counts.current
 	for i := range cs.pending {
-		cs.counts.current = cs.pending[i].ref
-		cs.pending[i].reply(cs, &cs.pending[i])
+		p := &cs.pending[i]
+		if cs.counts.current, cs.lookups.end = p.ref, 0; p.reads {
+			cs.lookups.next, cs.lookups.end = p.at, p.at+p.n
+		}
+		p.reply(cs, p)
 	}
-	cs.counts.current = current
+	cs.counts.current, cs.lookups.end = current, 0
 	clear(cs.pending)
 	cs.pending = cs.pending[:0]
 	if cap(cs.pending) > pipelineKeepReplies {
@@ -364,7 +374,7 @@ func (cs *connState) run(o opBatch) {
 func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) {
 	cs.pending = append(cs.pending, pendingReply{})
 	p := &cs.pending[len(cs.pending)-1]
-	p.reply, p.at, p.n, p.c, p.ref = reply, at, n, c, cs.counts.deferred()
+	p.reply, p.at, p.n, p.c, p.ref, p.reads = reply, at, n, c, cs.counts.deferred(), cs.lookups.reading
 }
 
 // refuse writes an error reply, or queues it after the pending replies to keep the order.
@@ -596,8 +606,11 @@ func (cs *connState) entry(at int) (e space.Entry, ok bool, err error) {
 	e, err = cs.batch.Entry(at)
 	switch {
 	case err == nil:
-		return e, !isEmptyHash(&e), nil
+		ok = !isEmptyHash(&e)
+		cs.lookups.note(at, ok)
+		return e, ok, nil
 	case isNotFound(err):
+		cs.lookups.note(at, false)
 		return space.Entry{}, false, nil
 	}
 	return space.Entry{}, false, err

@@ -40,6 +40,7 @@ func infoSections() []infoSection {
 		{name: "Modules", write: func(*connState, *strings.Builder) {}},
 		{name: "Commandstats", extra: true, write: infoCommands},
 		{name: "Errorstats", write: infoErrors},
+		{name: "Latencystats", extra: true, write: infoPercentiles},
 		{name: "Cluster", write: infoCluster},
 		{name: "Keyspace", write: infoKeyspace},
 	}
@@ -132,6 +133,8 @@ func infoMemory(cs *connState, b *strings.Builder) {
 	infoLine(b, "maxmemory_human", megabytes(cs.commands.maxMemory()))
 	infoLine(b, "maxmemory_policy", "noeviction")
 	infoLine(b, "mem_allocator", "go")
+	infoLine(b, "mem_clients_normal", cs.commands.stats().BufferBytes)
+	infoLine(b, "mem_fragmentation_bytes", total-used)
 	infoLine(b, "mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(total)/float64(max(used, 1))))
 }
 
@@ -158,21 +161,31 @@ func infoPersistence(_ *connState, b *strings.Builder) {
 }
 
 func infoStats(cs *connState, b *strings.Builder) {
-	reset := cs.commands.statsAtReset.Load() // first, so that no difference is negative
-	s := cs.commands.stats()
+	h := cs.commands
+	reset, expiredBefore := h.statsAtReset.Load(), h.expiredAtReset.Load() // first, so that no difference is negative
+	s := h.stats()
+	rates := h.rates.read(time.Since(h.started), &s)
+	h.lookups.take(&cs.lookups.lookupCounts)
 	failed := int64(0)
-	for _, e := range cs.commands.errors.list() {
+	for _, e := range h.errors.list() {
 		failed += e.times
 	}
 	infoLine(b, "total_connections_received", s.Accepted-reset.Accepted)
 	infoLine(b, "total_commands_processed", s.Commands-reset.Commands)
 	infoLine(b, "total_net_input_bytes", s.BytesIn-reset.BytesIn)
 	infoLine(b, "total_net_output_bytes", s.BytesOut-reset.BytesOut)
+	infoLine(b, "instantaneous_ops_per_sec", int64(rates.commands))
+	infoLine(b, "instantaneous_input_kbps", fmt.Sprintf("%.2f", rates.bytesIn/1024))
+	infoLine(b, "instantaneous_output_kbps", fmt.Sprintf("%.2f", rates.bytesOut/1024))
 	infoLine(b, "rejected_connections", s.Refused-reset.Refused)
-	infoChannels(cs.commands, b)
+	infoLine(b, "expired_keys", h.expiredKeys(cs.ctx)-expiredBefore)
+	infoLine(b, "keyspace_hits", h.lookups.hits.Load())
+	infoLine(b, "keyspace_misses", h.lookups.misses.Load())
+	infoChannels(h, b)
 	infoLine(b, "total_error_replies", failed)
 	infoLine(b, "total_reads_processed", s.Batches-reset.Batches)
-	infoLine(b, "acl_access_denied_auth", 0)
+	infoLine(b, "acl_access_denied_auth", h.refusedLogins.Load())
+	infoLine(b, "client_output_buffer_limit_disconnections", s.SlowReaders-reset.SlowReaders)
 	infoLine(b, "spacegrid_protocol_errors", s.ProtocolErrors-reset.ProtocolErrors)
 	infoLine(b, "spacegrid_slow_readers", s.SlowReaders-reset.SlowReaders)
 	infoLine(b, "spacegrid_buffer_bytes", s.BufferBytes)
@@ -212,7 +225,12 @@ func infoCPU(_ *connState, b *strings.Builder) {
 		samples[i].Name = name
 	}
 	metrics.Read(samples[:])
-	infoLine(b, "used_cpu_user", fmt.Sprintf("%.6f", samples[0].Value.Float64()))
+	if user, system, ok := cpuTimes(); ok {
+		infoLine(b, "used_cpu_sys", fmt.Sprintf("%.6f", system.Seconds()))
+		infoLine(b, "used_cpu_user", fmt.Sprintf("%.6f", user.Seconds()))
+	} else {
+		infoLine(b, "used_cpu_user", fmt.Sprintf("%.6f", samples[0].Value.Float64()))
+	}
 	infoLine(b, "spacegrid_cpu_collector", fmt.Sprintf("%.6f", samples[1].Value.Float64()))
 }
 

@@ -50,7 +50,9 @@ func (cs *connState) switchUser(who *access.Who) {
 	cs.login.end()
 	base := cs.login.base
 	cs.login = loginState{who: who}
-	cs.bindUser(base)
+	if cs.bindUser(base); cs.monitor != nil {
+		cs.monitor.who.Store(who)
+	}
 }
 
 func (l *loginState) end() {
@@ -71,6 +73,7 @@ func (cs *connState) logIn(user, secret string, welcome func()) {
 	who, err := cs.commands.gate.Login(cs.ctx, user, secret, cs.origin())
 	switch {
 	case access.Refused(err):
+		cs.commands.refusedLogins.Add(1)
 		cs.error(textWrongPass)
 		return
 	case err != nil:

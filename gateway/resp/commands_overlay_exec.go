@@ -23,6 +23,7 @@ type txnReplies struct {
 	ends         []int
 	errorReplies []string
 	messages     []*pubsub.Message
+	lookups      lookupCounts
 	across       bool // the transaction has used several partitions
 }
 
@@ -137,6 +138,7 @@ func (cs *connState) committed(x *txnReplies, err error) (*txnReplies, error) {
 
 // afterCommit has the effects outside the grid, which an attempt must not have because it may be discarded.
 func (cs *connState) afterCommit(x *txnReplies) {
+	cs.lookups.add(x.lookups)
 	for _, text := range x.errorReplies {
 		cs.countError(cs.counts.deferred(), text)
 	}
@@ -168,6 +170,13 @@ func (cs *connState) buildOverlay(tx *grid.Tx, commands []Command, watches []wat
 	replies := &txnReplies{}
 	w := NewWriter(replies)
 	w.SetProto(cs.out.Proto())
+	defer func(before lookupCounts) { // only the attempt that commits counts
+		replies.lookups, cs.lookups.lookupCounts = cs.lookups.lookupCounts, before
+		if cs.forwarded != nil { // its port does not learn of them
+			cs.commands.lookups.take(&replies.lookups)
+		}
+	}(cs.lookups.lookupCounts)
+	cs.lookups.lookupCounts = lookupCounts{}
 	defer func(out *Writer, batch opBatch, db int) {
 		cs.out, cs.batch, cs.overlay, cs.declined = out, batch, nil, nil
 		cs.session.Select(db)

@@ -92,6 +92,9 @@ func (cs *connState) commitShared(txns []pipelinedTxn) (replies []*txnReplies, e
 
 // replyShared answers and counts the commands of a transaction, as dispatch would have. err is that of the commit.
 func (cs *connState) replyShared(t pipelinedTxn, x *txnReplies, err error) {
+	if cs.commands.monitored() {
+		cs.show(t.sent...)
+	}
 	for i, c := range t.sent {
 		spec, _ := cs.commands.table.Resolve(c)
 		cs.counts.begin()

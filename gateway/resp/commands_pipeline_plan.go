@@ -80,6 +80,9 @@ func (cs *connState) mayShareCommits() bool {
 	if !cs.session.Authenticated() || cs.session.Queue != nil || len(cs.watched) > 0 || cs.tracking != nil || cs.readOnly || cs.inSubscriberMode() {
 		return false
 	}
+	if cs.replies >= skipsNext { // the reply of one command is to be left out
+		return false
+	}
 	state := cs.commands.grid.Router().State()
 	def, exists := state.Space(databaseName(cs.session.DB()))
 	return exists && def.Mode != space.Eventual && state.Level >= space.LevelStructures

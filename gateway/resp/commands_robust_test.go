@@ -31,6 +31,9 @@ func TestCommandsSurviveArguments(t *testing.T) {
 		if name[0] == "quit" || slices.Equal(name, []string{"client", "kill"}) {
 			continue // they may end the connection
 		}
+		if name[0] == "monitor" {
+			continue // it takes no arguments, and lines follow its reply
+		}
 		for n := range 60 {
 			args := slices.Clone(name)
 			for range n % 6 {

@@ -73,20 +73,23 @@ func writeSlowEntry(w *Writer, e *slowlog.Entry, full bool) {
 	}
 }
 
-// slowLogSettings returns the current settings of the slow log.
+// slowLogSettings returns the current settings of the slow log and of the latency history.
 func (h *Commands) slowLogSettings() map[string]string {
 	return map[string]string{
 		slowThresholdSetting: strconv.FormatInt(h.slowLog.ThresholdMicros(), 10),
 		slowLenSetting:       strconv.Itoa(h.slowLog.MaxLen()),
+		latencySetting:       strconv.FormatInt(h.latency.thresholdMillis.Load(), 10),
 	}
 }
 
-// slowLogChange returns the function that gives a setting of the slow log a value, or why the value is invalid. For
+// slowLogChange returns the function that gives one of those settings a value, or why the value is invalid. For
 // any other setting it returns neither.
 func (h *Commands) slowLogChange(name string, value []byte) (apply func(), reason string) {
 	set, least := h.slowLog.SetMaxLen, int64(0)
 	switch name {
 	case slowLenSetting:
+	case latencySetting:
+		set = h.latency.thresholdMillis.Store
 	case slowThresholdSetting:
 		set, least = h.slowLog.SetThresholdMicros, -1
 	default:

@@ -1,10 +1,13 @@
 package resp
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/cmdstats"
 )
@@ -30,6 +33,60 @@ func infoCommands(cs *connState, b *strings.Builder) {
 				s.Calls, s.Micros, float64(s.Micros)/float64(max(s.Calls, 1)), s.Rejected, s.Failed))
 		}
 	}
+}
+
+// infoPercentiles gives each percentile as the upper bound of its bucket, so it may be up to twice too high.
+func infoPercentiles(cs *connState, b *strings.Builder) {
+	for i, name := range cs.commands.statsNames {
+		if s := cs.commands.commandStats.Read(cmdstats.ID(i + 1)); s.Calls > 0 {
+			infoLine(b, "latency_percentiles_usec_"+name, fmt.Sprintf("p50=%d.000,p99=%d.000,p99.9=%d.000",
+				percentileMicros(&s, 500), percentileMicros(&s, 990), percentileMicros(&s, 999)))
+		}
+	}
+}
+
+func percentileMicros(s *cmdstats.Stats, perMille uint64) int64 {
+	bucket := 0
+	for sum := s.Histogram[0]; sum*1000 < s.Calls*perMille && bucket < cmdstats.Buckets-1; sum += s.Histogram[bucket] {
+		bucket++
+	}
+	return cmdstats.BoundMicros(bucket)
+}
+
+// expiredKeys returns how many keys have expired on the member's replicas since its start.
+func (h *Commands) expiredKeys(ctx context.Context) int64 {
+	node := h.grid.Node()
+	if node == nil {
+		return 0
+	}
+	_, _ = node.Monitor().Sample(ctx) // it updates the count, and fails only if the connection has ended
+	return node.Monitor().Expired.Load()
+}
+
+// minRateWindow is the least time that the rates of INFO are averaged over.
+const minRateWindow = time.Second
+
+// trafficRates are per second.
+type trafficRates struct{ commands, bytesIn, bytesOut float64 }
+
+// rateSampler derives rates from the counters at two calls of INFO, so that a port that nobody asks does no work.
+type rateSampler struct {
+	mu    sync.Mutex
+	at    time.Duration // in the port's uptime
+	stats Stats
+	rates trafficRates
+}
+
+// read returns the rates since the previous sample, or the previous rates if that is more recent than minRateWindow.
+func (r *rateSampler) read(now time.Duration, s *Stats) trafficRates {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if window := now - r.at; window >= minRateWindow {
+		rate := func(count, before int64) float64 { return float64(max(count-before, 0)) / window.Seconds() }
+		r.rates = trafficRates{rate(s.Commands, r.stats.Commands), rate(s.BytesIn, r.stats.BytesIn), rate(s.BytesOut, r.stats.BytesOut)}
+		r.at, r.stats = now, *s
+	}
+	return r.rates
 }
 
 // latencyHistogram replies for the named commands that have been called, or for all of them. The name of a container
@@ -85,5 +142,10 @@ func configResetStat(cs *connState, _ Command) {
 	h.errors.reset()
 	h.commandStats.Reset()
 	h.statsAtReset.Store(new(h.stats()))
+	h.expiredAtReset.Store(h.expiredKeys(cs.ctx))
+	h.refusedLogins.Store(0)
+	h.lookups.hits.Store(0)
+	h.lookups.misses.Store(0)
+	cs.lookups.lookupCounts = lookupCounts{}
 	cs.out.OK()
 }

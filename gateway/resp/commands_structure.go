@@ -168,9 +168,14 @@ func (cs *connState) requestResult(at int, req structure.Request) (structure.Res
 	r, err := cs.result(at)
 	switch {
 	case err == nil:
-		return structop.Result(req, &r)
+		result, err := structop.Result(req, &r)
+		cs.lookups.note(at, result.Existed)
+		return result, err
 	case isNotFound(err) && !structure.Writes(req): // the database may not exist
+		cs.lookups.note(at, false)
 		return onNothing(req)
+	case errors.Is(err, space.ErrWrongKind):
+		cs.lookups.note(at, true)
 	}
 	return structure.Result{}, err
 }

@@ -61,6 +61,9 @@ func (cs *connState) recordTimed() {
 	if h.slowLog.IsSlow(took) {
 		cs.logSlow(b.commands, took)
 	}
+	if h.latency.reaches(took) {
+		h.latency.add(time.Now(), took)
+	}
 	clear(b.commands)
 	if b.commands = b.commands[:0]; cap(b.commands) > pipelineKeepReplies {
 		b.commands = nil

@@ -210,7 +210,7 @@ func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 		return stallDeadline, time.Now().Add(config.StallTimeout)
 	case c.reader.Held() > readerMinBuffer || c.session.Out.Held() > writerKeep:
 		return trimDeadline, time.Now().Add(connTrimAfter)
-	case config.IdleTimeout > 0 && !c.session.client.subscribed():
+	case config.IdleTimeout > 0 && !c.session.client.subscribed() && !c.session.client.monitoring:
 		return idleDeadline, time.Now().Add(config.IdleTimeout)
 	}
 	return noDeadline, time.Time{}

@@ -188,6 +188,7 @@ func (cs *connState) labelsWrites() bool {
 
 // beginCommand says which command the following writes belong to.
 func (cs *connState) beginCommand(spec *Spec, c Command) {
+	cs.lookups.reading = spec.Flags&ReadOnly != 0
 	if cs.labels.name = ""; cs.labelsWrites() {
 		cs.labels.name, cs.labels.command = spec.Name, c
 	}

@@ -110,6 +110,8 @@ func TestSweepOfCommands(t *testing.T) {
 			}
 			want := role.May(a.need.right, role.OnAll)
 			switch on := a.need.on; {
+			case spec.Name == "monitor": // lines follow its reply: see TestSweepOfMonitors
+				continue
 			case spec.Name == "move": // whether it needs its other database depends on the key
 				continue
 			case on == onKeys, on == onCopy, on == onStore, on == onSpace && spec.Keys == spaceKey:

@@ -94,6 +94,8 @@ type Server struct {
 	cancel   context.CancelFunc
 	draining atomic.Bool
 	running  sync.WaitGroup // accept loops and connections
+	// background has the goroutines that connections start for the handler, and that end with ctx.
+	background sync.WaitGroup
 
 	mu struct {
 		sync.Mutex
@@ -334,6 +336,7 @@ func (s *Server) Close() error {
 		entry.kill()
 	}
 	s.running.Wait()
+	s.background.Wait()
 	s.refuser.Wait()
 	return nil
 }

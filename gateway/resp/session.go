@@ -49,9 +49,10 @@ type Client struct {
 	DB      int
 	Proto   int // 2 or 3
 
-	topics   topicCounts
-	tracking trackingSummary
-	command  *Spec // the running or latest command; nil if it was unknown
+	topics     topicCounts
+	tracking   trackingSummary
+	command    *Spec // the running or latest command; nil if it was unknown
+	monitoring bool
 }
 
 // trackingSummary is what CLIENT LIST shows of client tracking.

@@ -38,6 +38,8 @@ type Writer struct {
 	open  int // elements missing from the current reply; 0 between replies
 	made  int // replies completed or begun since the last Begin
 	err   error
+	// muted discards replies. pushing says that the current message is a push, which is written all the same.
+	muted, pushing bool
 }
 
 // NewWriter returns a Writer to dst that speaks RESP2.
@@ -183,8 +185,25 @@ func (w *Writer) Push(n int) {
 	if w.open != 0 {
 		panic("resp: push within a reply")
 	}
+	w.pushing = w.muted
 	w.aggregate('>', n, n)
 	w.made--
+}
+
+// pushStatus appends a simple string that does not count as a reply. line must have no line ends.
+func (w *Writer) pushStatus(line []byte) {
+	w.pushing = w.muted
+	w.buf = append(append(append(w.buf, '+'), line...), '\r', '\n')
+	w.item(0)
+	w.made--
+}
+
+// setMuted starts or stops discarding replies. It must be called between two replies, and may flush.
+func (w *Writer) setMuted(muted bool) {
+	if muted {
+		w.flush()
+	}
+	w.muted = muted
 }
 
 // aggregate writes the header of a RESP3 aggregate of size n. RESP2 has only arrays, so there it
@@ -264,13 +283,14 @@ func (w *Writer) item(announced int) {
 		w.open = 1
 	}
 	w.open += announced - 1
-	if len(w.buf) >= writerFlush {
+	if len(w.buf) >= writerFlush || w.muted && w.open == 0 {
 		w.flush()
+		w.pushing = w.pushing && w.open > 0
 	}
 }
 
 func (w *Writer) write(b []byte) {
-	if w.err == nil {
+	if w.err == nil && (!w.muted || w.pushing) {
 		_, w.err = w.dst.Write(b)
 	}
 }

@@ -12,9 +12,9 @@ const Redacted = "(redacted)"
 // logged too.
 var secretSettings = []string{"requirepass", "masterauth", "masteruser", "primaryauth", "tls-key-file-pass", "tls-client-key-file-pass"}
 
-// isSecret reports whether argument i of a command may be a credential. It goes by position and not by syntax, so that
+// IsSecret reports whether argument i of a command may be a credential. It goes by position and not by syntax, so that
 // a mistyped command reveals nothing either.
-func isSecret(args [][]byte, i int) bool {
+func IsSecret(args [][]byte, i int) bool {
 	switch name := args[0]; {
 	case i == 0:
 		return false

@@ -125,7 +125,7 @@ func (l *Log) Add(call Call, args [][]byte) {
 	*r = record{Call: call, id: l.mu.nextID, args: len(args), sizes: r.sizes[:0], bytes: r.bytes[:0]}
 	l.mu.nextID++
 	for i, arg := range kept {
-		if isSecret(args, i) {
+		if IsSecret(args, i) {
 			arg = []byte(Redacted)
 		}
 		r.sizes, r.bytes = append(r.sizes, len(arg)), append(r.bytes, arg[:min(len(arg), MaxArgBytes)]...)
