@@ -80,13 +80,11 @@ func (cs *connState) stageReadHash(c Command, req structure.Request, small func(
 	cs.addReply(c, cs.doRequest(c.Args[1], req), 1, func(cs *connState, p *pendingReply) {
 		found, err := cs.result(p.at)
 		if fields, ok := structop.Fields(&found); ok && err == nil || isNotFound(err) {
+			cs.lookups.note(p.at, err == nil)
 			small(fields)
 			return
 		}
-		var r structure.Result
-		if err == nil {
-			r, err = structop.Result(req, &found)
-		}
+		r, err := cs.requestResult(p.at, req)
 		switch {
 		case err != nil:
 			cs.failRequest(err, nil)

@@ -12,7 +12,6 @@ import (
 
 func serverActions() map[string]commandAction {
 	none := commandAction{local: func(cs *connState, _ Command) { cs.out.Array(0) }}
-	zero := commandAction{local: func(cs *connState, _ Command) { cs.out.Int(0) }}
 	return map[string]commandAction{
 		"acl|cat":           {local: aclCat},
 		"acl|help":          {local: help},
@@ -24,9 +23,6 @@ func serverActions() map[string]commandAction {
 		"info":              {local: info},
 		"latency|help":      {local: help},
 		"latency|histogram": {local: latencyHistogram},
-		"latency|history":   none,
-		"latency|latest":    none,
-		"latency|reset":     zero,
 		"lolwut":            {local: func(cs *connState, _ Command) { cs.out.Verbatim("txt", "Spacegrid "+cs.commands.config.Version+"\n") }},
 		"memory|help":       {local: help},
 		"module|help":       {local: help},
@@ -191,7 +187,7 @@ func (h *Commands) fixedSettings() map[string]string {
 // values. They have no effect.
 func ignoredSettings() map[string]string {
 	return map[string]string{
-		"appendfsync": "everysec", "latency-monitor-threshold": "0", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
+		"appendfsync": "everysec", "timeout": "0", "tcp-keepalive": "300", "lazyfree-lazy-user-del": "no",
 		"lazyfree-lazy-user-flush": "no", "lazyfree-lazy-expire": "no", "lazyfree-lazy-eviction": "no", "lazyfree-lazy-server-del": "no",
 		"hash-max-listpack-entries": "128", "hash-max-listpack-value": "64", "hash-max-ziplist-entries": "128", "hash-max-ziplist-value": "64",
 		"list-max-listpack-size": "-2", "set-max-intset-entries": "512", "zset-max-listpack-entries": "128", "zset-max-listpack-value": "64",

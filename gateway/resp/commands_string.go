@@ -41,12 +41,15 @@ func stringActions() map[string]commandAction {
 func (cs *connState) str(at int) (value []byte, ok, done bool) {
 	switch e, err := cs.batch.Entry(at); {
 	case err == nil && e.Kind == space.KindBytes:
+		cs.lookups.note(at, true)
 		return e.Value, true, false
 	case err == nil && isEmptyHash(&e), isNotFound(err):
+		cs.lookups.note(at, false)
 		return nil, false, false
 	case err != nil:
 		cs.fail(err)
 	default:
+		cs.lookups.note(at, true)
 		cs.error(textWrongType)
 	}
 	return nil, false, true
