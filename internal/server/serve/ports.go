@@ -89,7 +89,7 @@ func (p *clientPorts) serve(g *grid.Grid, f *Flags, log *slog.Logger) error {
 	if p.respListener != nil {
 		commands := resp.NewCommands(resp.CommandsConfig{
 			Grid: g, Self: string(self), Version: version.Program, Logger: log, Port: p.respListener.Addr().(*net.TCPAddr).Port,
-			AtomicMSET: f.atomicMSET,
+			AtomicMSET: f.atomicMSET, SentinelNames: f.masterNames,
 		})
 		p.resp = resp.New(resp.Config{Handler: commands, AuthTimeout: authTime, MaxConnsPerAddr: f.respPerHost, Logger: log})
 		p.run(func() error { return p.resp.Serve(p.respListener) })
