@@ -45,6 +45,7 @@ var withoutForm = []struct{ names, reason string }{
 	{"object memory", "its reply is documented to be fixed or an estimate"},
 	{"script|exists script|flush script|kill", "it is documented to depend on the member"},
 	{"script|help xgroup|help xinfo|help", "it uses no keys"},
+	{"monitor sentinel waitaof", "it describes the members, and uses no keys"},
 	{"readonly readwrite", "it selects reads that may be stale"},
 	{"acl client cluster command config info latency lolwut module quit reset role slowlog time", "it uses no keys"},
 	{"publish spublish pubsub subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe", "it uses no keys"},
