@@ -10,6 +10,9 @@
 //
 // That of Celery also takes await-idle, and then exits once its worker has no jobs.
 //
+// The drivers whose names end with -sentinel take the addresses of sentinels, separated by commas. For them, produce
+// sets the key LIBRARY:N to N.
+//
 // `make queues-bench` times some of the libraries beside Valkey. Its programs, bench.js and bench.py, take
 //
 //	LOAD ADDRESS NAME WARMUP DURATION

@@ -71,6 +71,9 @@ var libraries = []library{
 	{"asynq", golang, leased},
 	{"redisson", java, noQueue},
 	{"spring-session", java, noQueue},
+	{"redis-py" + sentinelSuffix, python, noQueue},
+	{"ioredis" + sentinelSuffix, node, noQueue},
+	{"go-redis" + sentinelSuffix, golang, noQueue},
 }
 
 // The libraries are installed first, because the tests run in a private network.
@@ -146,6 +149,9 @@ func TestLibraries(t *testing.T) {
 	_, addresses := startServers(t)
 	for i, l := range libraries {
 		t.Run(l.name, func(t *testing.T) {
+			if l.usesSentinel() && *onRedis {
+				t.Skip("SKIPPED: redis-server is no sentinel")
+			}
 			ctx, cancel := context.WithTimeout(t.Context(), roundTime)
 			defer cancel()
 			_, err := l.start(t, addresses[i%len(addresses)]).Output(ctx)

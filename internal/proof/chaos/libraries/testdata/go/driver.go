@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-redis/redis_rate/v10"
@@ -26,7 +27,7 @@ var ctx = context.Background()
 func main() {
 	log.SetFlags(log.Lshortfile)
 	map[string]func(address string){
-		"redsync": useRedsync, "redis-rate": useRedisRate, "rueidis": useRueidis, "asynq": useAsynq,
+		"redsync": useRedsync, "redis-rate": useRedisRate, "rueidis": useRueidis, "asynq": useAsynq, "go-redis-sentinel": useSentinel,
 	}[os.Args[1]](os.Args[2])
 }
 
@@ -90,6 +91,26 @@ func useRueidisLock(options rueidis.ClientOption) {
 		_, unlock, err := locker.WithContext(ctx, "rueidis")
 		check(err == nil, err)
 		unlock()
+	}
+}
+
+func useSentinel(addresses string) {
+	options := redis.FailoverOptions{MasterName: "orders", SentinelAddrs: strings.Split(addresses, ",")}
+	master, mode := redis.NewFailoverClient(&options), os.Args[3:]
+	if len(mode) == 0 {
+		must(master.Set(ctx, "go-sentinel", "value", 0).Result())
+		replicas := options
+		replicas.ReplicaOnly = true
+		check(must(redis.NewFailoverClient(&replicas).Get(ctx, "go-sentinel").Result()) == "value", "the read from a replica")
+		return
+	}
+	for n := must(strconv.Atoi(mode[1])); n < must(strconv.Atoi(mode[2])); n++ {
+		if err := master.Set(ctx, "go-redis-sentinel:"+strconv.Itoa(n), n, 0).Err(); err != nil {
+			fmt.Println("error", strconv.Quote(err.Error()))
+			time.Sleep(100 * time.Millisecond)
+		} else {
+			fmt.Println("ack", n)
+		}
 	}
 }
 

@@ -111,5 +111,21 @@ async function removeManyJobs(queue) {
   await queue.close();
 }
 
-const drivers = { redlock, "rate-limiter-flexible": rateLimiter, "socket.io": socketIO, bullmq };
+async function sentinel() {
+  const sentinels = address.split(",").map((one) => ({ host: one.split(":")[0], port: Number(one.split(":")[1]) }));
+  const master = new Redis({ sentinels, name: "orders" });
+  master.on("error", (error) => console.error(error.message));
+  if (!mode) {
+    await master.set("node-sentinel", "value");
+    return assert.equal(await master.get("node-sentinel"), "value");
+  }
+  for (let n = Number(from); n < Number(to); n++) {
+    await master.set(`ioredis-sentinel:${n}`, n).then(
+      () => console.log(`ack ${n}`),
+      (error) => sleep(100, console.log("error", error.message)),
+    );
+  }
+}
+
+const drivers = { redlock, "rate-limiter-flexible": rateLimiter, "socket.io": socketIO, bullmq, "ioredis-sentinel": sentinel };
 drivers[library]().then(() => process.stdout.write("", () => process.exit(0)));

@@ -170,5 +170,23 @@ def celery(url, mode=None, *bounds):
         assert chord(add.s(n, n) for n in range(4))(total.s()).get(PATIENCE) == 12
 
 
+def redis_py_sentinel(url, mode=None, *bounds):
+    sentinels = [address.split(":") for address in url.split("/")[2].split(",")]
+    sentinel = redis.Sentinel([(host, int(port)) for host, port in sentinels])
+    master = sentinel.master_for("mymaster")
+    if not mode:
+        assert master.set("py-sentinel", "value")
+        assert len(sentinel.discover_slaves("mymaster")) == 2
+        assert sentinel.slave_for("mymaster").get("py-sentinel") == b"value"
+        return
+    for n in range(*map(int, bounds)):
+        try:
+            master.set(f"redis-py-sentinel:{n}", n)
+            print("ack", n, flush=True)
+        except redis.RedisError as error:
+            print("error", repr(error), flush=True)
+            time.sleep(0.1)
+
+
 if __name__ == "__main__":
     globals()[sys.argv[1].replace("-", "_")](f"redis://{sys.argv[2]}/0", *sys.argv[3:])
