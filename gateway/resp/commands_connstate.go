@@ -79,6 +79,7 @@ type connState struct {
 	counts    pipelineCounts
 	login     loginState
 	admission admissionState
+	barrier   waiterBarrier
 	// timedFrom is the port's uptime at the start of the timed batch, and blockedFor how long that has been blocked.
 	timedFrom, blockedFor time.Duration
 	// lastSpec is the latest command, or nil if it was unknown.
@@ -86,7 +87,10 @@ type connState struct {
 
 	subscriptions *connSubscriptions // nil without any
 	tracking      *trackingClient    // nil unless tracking is on
+	monitor       *monitorClient     // nil without MONITOR
 	labels        writeLabels
+	lookups       lookupCounter
+	replies       replyMode
 }
 
 // pipelineBuffer is the scratch memory for batching one pipeline. A connState takes one from a pool
@@ -162,6 +166,7 @@ type pendingReply struct {
 	c     Command
 	text  string
 	ref   commandRef
+	reads bool // its operations count as lookups
 }
 
 // emptiedHash identifies a hash that a command left without fields. It owns its key.
@@ -233,12 +238,18 @@ func (cs *connState) dispatch(c Command) {
 	if cs.admission.refusal != "" && cs.shed(spec) {
 		return
 	}
+	if cs.mayMeetWaiters() {
+		cs.passBarrier(spec, c)
+	}
 	if cs.tracking != nil {
 		cs.trackCommand(spec, c)
 	}
 	cs.beginCommand(spec, c)
 	stepwise := a.takesSteps(c)
 	cs.counts.current.ran = cs.session.Queue == nil || a.immediate
+	if cs.commands.monitored() && cs.counts.current.ran {
+		cs.showDispatched(spec, c)
+	}
 	switch {
 	case !cs.counts.current.ran:
 		cs.queue(c, spec, stepwise && a.onOverlay == nil)
@@ -297,6 +308,9 @@ func (cs *connState) flush() {
 	if cs.batch != nil {
 		cs.run(cs.batch)
 	}
+	if cs.barrier.written != nil && cs.overlay == nil {
+		cs.announceWrites()
+	}
 	cs.writeReplies()
 	cs.setContext(ctx)
 	cs.removeEmptyHashes()
@@ -306,10 +320,13 @@ func (cs *connState) flush() {
 func (cs *connState) writeReplies() {
 	current := cs.counts.current
 	for i := range cs.pending {
-		cs.counts.current = cs.pending[i].ref
-		cs.pending[i].reply(cs, &cs.pending[i])
+		p := &cs.pending[i]
+		if cs.counts.current, cs.lookups.end = p.ref, 0; p.reads {
+			cs.lookups.next, cs.lookups.end = p.at, p.at+p.n
+		}
+		p.reply(cs, p)
 	}
-	cs.counts.current = current
+	cs.counts.current, cs.lookups.end = current, 0
 	clear(cs.pending)
 	cs.pending = cs.pending[:0]
 	if cap(cs.pending) > pipelineKeepReplies {
@@ -358,7 +375,7 @@ func (cs *connState) run(o opBatch) {
 func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) {
 	cs.pending = append(cs.pending, pendingReply{})
 	p := &cs.pending[len(cs.pending)-1]
-	p.reply, p.at, p.n, p.c, p.ref = reply, at, n, c, cs.counts.deferred()
+	p.reply, p.at, p.n, p.c, p.ref, p.reads = reply, at, n, c, cs.counts.deferred(), cs.lookups.reading
 }
 
 // refuse writes an error reply, or queues it after the pending replies to keep the order.
@@ -452,6 +469,9 @@ func (cs *connState) do(op space.Op) int {
 	}
 	if op.Space = id; op.Code == space.OpChange && op.Kind == space.KindFields {
 		op.Limit = cmp.Or(int(cs.spaces.hashLimits[cs.session.DB()]), op.Limit)
+	}
+	if op.Code == space.OpTake { // the consumers of a stream's groups must learn that it is gone
+		cs.noteWrite(op.Key)
 	}
 	if cs.labels.name != "" {
 		return cs.doLabelled(op)
@@ -587,8 +607,11 @@ func (cs *connState) entry(at int) (e space.Entry, ok bool, err error) {
 	e, err = cs.batch.Entry(at)
 	switch {
 	case err == nil:
-		return e, !isEmptyHash(&e), nil
+		ok = !isEmptyHash(&e)
+		cs.lookups.note(at, ok)
+		return e, ok, nil
 	case isNotFound(err):
+		cs.lookups.note(at, false)
 		return space.Entry{}, false, nil
 	}
 	return space.Entry{}, false, err

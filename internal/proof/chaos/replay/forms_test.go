@@ -56,6 +56,7 @@ var withoutForm = []struct{ names, reason string }{
 	{"script|exists script|flush script|kill", "it is documented to depend on the member"},
 	{"script|help xgroup|help xinfo|help", "it uses no keys"},
 	{"function|delete function|dump function|flush function|help function|kill function|list function|restore function|stats", "it uses no keys"},
+	{"monitor sentinel waitaof", "it describes the members, and uses no keys"},
 	{"readonly readwrite", "it selects reads that may be stale"},
 	{"acl client cluster command config info latency lolwut module quit reset role slowlog time", "it uses no keys"},
 	{"publish spublish pubsub subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe", "it uses no keys"},
