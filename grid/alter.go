@@ -28,6 +28,9 @@ type Alteration struct {
 	// MemoryLimit is in bytes; 0 means no limit. Raising it gradually loads archived entries back, as
 	// far as they fit. Removing it loads all of them, so the members need enough memory.
 	MemoryLimit *int64
+	// Evict is what the space does at that limit. It needs [space.LevelEviction]. A policy that deletes begins at once,
+	// and also deletes entries that were archived.
+	Evict *space.Eviction
 	// MaxSize (bytes) and OfflineFor apply to replicated and eventual spaces; 0 selects the default.
 	// See space.Definition.
 	MaxSize    *int64
@@ -48,7 +51,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
-		Lease: a.Lease, LargeHashes: a.LargeHashes,
+		Lease: a.Lease, LargeHashes: a.LargeHashes, Evict: a.Evict,
 	}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)

@@ -287,8 +287,14 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	// Running a batch again resends the same requests, which is harmless.
 	if !b.staged {
 		b.staged, b.copies = true, !b.borrowed && g.copiesFor(ctx)
-		if !b.borrowed && !b.atomic && len(b.lookups) > 0 && len(b.ops) == 0 && hosting.OptionsOf(ctx).LocalReads != 0 {
-			return g.runLocal(ctx, b)
+		if !b.borrowed && !b.atomic && len(b.lookups) > 0 {
+			options := hosting.OptionsOf(ctx)
+			if options.NoTouch {
+				b.leaveUntouched()
+			}
+			if len(b.ops) == 0 && options.LocalReads != 0 {
+				return g.runLocal(ctx, b)
+			}
 		}
 		if g.gate != nil && !b.permitted(access.From(ctx)) {
 			return nil
@@ -305,6 +311,14 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 	}
 	b.readAllPages(ctx, cluster.Linearizable)
 	return nil
+}
+
+// leaveUntouched keeps the lookups from counting as uses. Members of earlier releases track none, and lack the flag.
+func (b *Batch) leaveUntouched() {
+	known := b.g.router.State().Level >= space.LevelEviction
+	for i := range b.lookups {
+		b.lookups[i].Untouched = known
+	}
 }
 
 // prepare runs what it can on the single-member fast path, and puts the rest into the outbox. It leaves

@@ -37,7 +37,7 @@ func (tx *Tx) fetchFromSnapshot(x *txEntry) error {
 
 // searchSnapshot is search in such a run. A commit cannot validate that search, so it gets no query.
 func (tx *Tx) searchSnapshot(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
-	if def.MemoryLimit != 0 {
+	if def.Archives() {
 		// A transaction refuses to search entries that may be archived, and its retry must agree.
 		tx.queueState.writer = true
 		return nil, nil, tx.markConflict()

@@ -30,7 +30,7 @@ type Change[T any] struct {
 	Kind  grid.EventKind
 	Key   string
 	Value T      // the new value; for a removal, the last one
-	Cause string // for a removal: deleted, taken, expired, cleared or exhausted
+	Cause string // for a removal: deleted, taken, expired, evicted, cleared or exhausted
 
 	id string
 }

@@ -41,7 +41,7 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 	crowded := map[space.ID]crowdedSpace{}
 	for i := range s.Spaces {
 		def := &s.Spaces[i]
-		if def.MemoryLimit == 0 {
+		if !def.Archives() {
 			continue
 		}
 		share, use := def.Share(len(s.Table)), a.member.useOf(def.ID, def.MemoryLimit)

@@ -206,6 +206,7 @@ func (d *directAccess) Get(get *Get, found *Found) bool {
 	}
 	switch found.Code {
 	case space.OK:
+		d.node.evictor.noteRead(d.held.id, get, found)
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
 		return belongs(d.node.control.State(), p.hostedPartition, get)
@@ -231,7 +232,11 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	if d.held.locks.blockedOp(space.TxnID{}, ops, false) >= 0 {
 		return false // the regular path waits for the lock
 	}
+	if len(d.node.evictor.crowded(ops)) > 0 {
+		return false // the regular path waits for the eviction
+	}
 	d.node.monitor.Usage.Ops(ops, false)
+	d.node.evictor.noteOps(d.held.id, ops)
 	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {

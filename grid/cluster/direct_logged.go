@@ -34,7 +34,7 @@ func (n *localNode) likelyDirect(o *space.Op) bool {
 	switch o.Code {
 	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew, space.OpStructure:
 		def, ok := n.control.State().SpaceByID(o.Space)
-		return ok && def.MemoryLimit == 0
+		return ok && !def.Archives()
 	default:
 		return false
 	}

@@ -52,6 +52,7 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) (rest [
 		if i := replicaFor(l); replicas[i].readCurrent(&l.Get, &l.Found, clocks[i]) {
 			l.Err = nil
 			n.monitor.Usage.Read(l.Space, l.Key)
+			n.evictor.noteRead(replicas[i].id, &l.Get, &l.Found)
 		} else {
 			l.Found, rest = Found{}, append(rest, l)
 		}

@@ -19,6 +19,7 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
 			n.monitor.Usage.Ops(ops, true)
+			n.evictor.noteHandler(h.id, ops)
 			return ops, err
 		},
 	})

@@ -9,6 +9,10 @@ type spaceView struct {
 	Archived    int   `json:"archived,omitempty"`
 	MemoryBytes int64 `json:"memory_bytes"`
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
+	// For a space with an eviction policy, CountedBytes is what counts against the limit, in all spaces that share it.
+	// Evicted counts the entries that this member's replicas have deleted for it since the start.
+	CountedBytes int64  `json:"counted_bytes,omitempty"`
+	Evicted      uint64 `json:"evicted,omitempty"`
 	// For a space with a memory limit, Hits counts the reads by key since the start that found the
 	// entry in memory, and Misses those that went to the archive.
 	Hits   uint64 `json:"hits,omitempty"`
@@ -23,6 +27,8 @@ func (in inspector) spaceViews() []spaceView {
 	for i := range s.Spaces {
 		id := s.Spaces[i].ID
 		v := spaceView{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit}
+		v.CountedBytes = memberKeyspace{in.n}.Counted(id)
+		v.Evicted, _ = in.n.evictor.evictedCounts(id)
 		for j := range in.n.groups {
 			h := in.n.groups[j].Load()
 			if h == nil {

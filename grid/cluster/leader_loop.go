@@ -20,6 +20,7 @@ type leaderLoop struct {
 	member   leaderMember
 	replica  leaderReplica
 	archiver *archiver
+	evictor  *evictor
 	verifier *replicaVerifier
 
 	rounds   uint64 // rounds begun in this term
@@ -59,7 +60,7 @@ type leaderReplica interface {
 func (h *groupReplica) newLeaderLoop(l *leadership) *leaderLoop {
 	lp := &leaderLoop{
 		raftGroup: &h.raftGroup, l: l, cfg: &h.n.cfg, security: &h.n.security, member: h.n, replica: h,
-		archiver: &h.archiver, verifier: &h.verifier,
+		archiver: &h.archiver, evictor: &h.n.evictor, verifier: &h.verifier,
 	}
 	lp.exchange.loop = lp
 	return lp
@@ -127,7 +128,10 @@ func (lp *leaderLoop) regroup(ctx context.Context) error {
 
 func (lp *leaderLoop) parkAbsent(ctx context.Context) error { return lp.replica.parkAbsent(ctx, lp.l) }
 
-func (lp *leaderLoop) evict(ctx context.Context) error { return lp.archiver.evict(ctx, lp.l) }
+func (lp *leaderLoop) evict(ctx context.Context) error {
+	lp.evictor.check()
+	return lp.archiver.evict(ctx, lp.l)
+}
 
 func (lp *leaderLoop) refill(ctx context.Context) error {
 	return lp.archiver.refill(ctx, lp.l, lp.rounds)

@@ -202,6 +202,7 @@ type localNode struct {
 
 	monitor   *overview.Monitor
 	pressures pressureTable
+	evictor   evictor
 	// storedAtStart caches the description of the store for the reads during a cold start.
 	storedAtStart atomic.Pointer[StoredGrid]
 
@@ -217,6 +218,7 @@ func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 	n := newNode(cfg)
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.order.init(n)
+	n.evictor.init(n)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
 	pace.Hurry(n.copyThrottle.urgent)
 	if n.log == nil {
@@ -303,6 +305,8 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(newControlReconciler(&n.controlPlane, n.seemsAlive).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
+	n.wg.Go(n.evictor.run)
+	n.wg.Go(n.evictor.uses.run)
 	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)

@@ -132,6 +132,10 @@ func (n *localNode) memberCall(ctx context.Context, kind uint8, body []byte) ([]
 		return n.bus.AnswerMember(ctx, body)
 	case rpc.CallPressure:
 		return n.answerPressure(body)
+	case rpc.CallUses:
+		return nil, n.evictor.answerUses(body)
+	case rpc.CallUse:
+		return answerWith(body, n.evictor.useOf)
 	case rpc.CallStamp, rpc.CallOffer:
 		return n.order.answer(ctx, kind, body)
 	case rpc.CallClocks:

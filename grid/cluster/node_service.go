@@ -177,6 +177,10 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err != nil {
 		return err
 	}
+	if err := h.n.evictor.admit(ctx, h, sub.Partition, c, until); err != nil {
+		return err
+	}
+	h.n.evictor.noteOps(h.id, c.Ops)
 	return h.archiver.awaitMemory(ctx, sub.Partition, c, until)
 }
 
@@ -240,8 +244,9 @@ func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
-	for _, get := range gets[:len(found)] {
-		n.monitor.Usage.Read(get.Space, get.Key)
+	for i := range found {
+		n.monitor.Usage.Read(gets[i].Space, gets[i].Key)
+		n.evictor.noteRead(g, &gets[i], &found[i])
 	}
 	if err := n.rejectMisdirected(g, gets, found); err != nil {
 		return nil, err
@@ -338,6 +343,7 @@ func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	n.monitor.Usage.Read(get.Space, get.Key)
+	n.evictor.noteRead(g, get, found)
 	absent := found.Code == space.CodeNotFound && belongs(n.control.State(), p, get)
 	return (found.Code == space.OK || absent) && p.logged(found) && (get.Query == nil || p.answerAtOnce(get, found))
 }

@@ -42,7 +42,7 @@ func (s *orderedSpaces) need(sub *Submission, c *space.Command) stampNeed {
 		return noStamp
 	}
 	switch first := &c.Ops[0]; {
-	case first.Code == space.OpTick, first.Code == space.OpDefine, first.Code == space.OpDrop:
+	case first.Code == space.OpTick, first.Code == space.OpEvict, first.Code == space.OpDefine, first.Code == space.OpDrop:
 		return anyStamp
 	case first.Code >= space.OpEpoch && first.Code != space.OpMerge:
 		return noStamp

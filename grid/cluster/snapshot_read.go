@@ -139,6 +139,9 @@ func (r *snapshotRead) get(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if e.Version != 0 {
+			c.h.n.evictor.noteRead(c.h.id, &get, &Found{Code: space.OK})
+		}
 		r.reply.Found, r.bytes = append(r.reply.Found, e), r.bytes+len(e.Key)+len(e.Value)
 	}
 	return nil

@@ -29,6 +29,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 			router.MarkFromFollower(l)
 		}
 		n.monitor.Usage.Read(l.Space, l.Key)
+		n.evictor.noteRead(h.id, &l.Get, &l.Found)
 	}
 	return rest
 }

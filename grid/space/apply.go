@@ -741,10 +741,13 @@ func (p *Partition) expire(limit int) {
 	}
 }
 
-func (p *Partition) expireEntry(sp *entries, r arena.Record) {
+func (p *Partition) expireEntry(sp *entries, r arena.Record) { p.removeEntry(sp, r, Expired) }
+
+// removeEntry removes an entry that no client has asked to remove.
+func (p *Partition) removeEntry(sp *entries, r arena.Record, cause Cause) {
 	p.seq++
 	ch := Change{
-		Seq: p.seq, Op: Removed, Cause: Expired, Kind: p.removedKind(sp, r), Space: sp.def.ID, Key: r.Key(),
+		Seq: p.seq, Op: Removed, Cause: cause, Kind: p.removedKind(sp, r), Space: sp.def.ID, Key: r.Key(),
 		Previous: Seq(r.Version()), Order: r.Order(), At: p.clock,
 	}
 	if sp.def.Shape == ShapeFields {

@@ -107,7 +107,7 @@ func (a *absences) tidy() {
 }
 
 // archives reports whether entries of a space are, or may come to be, in the archive.
-func (sp *entries) archives() bool { return sp.def.MemoryLimit > 0 || sp.archived.count.Load() > 0 }
+func (sp *entries) archives() bool { return sp.def.Archives() || sp.archived.count.Load() > 0 }
 
 // count changes how many entries of a space are archived.
 func (p *Partition) countArchived(sp *entries, by int64) {
@@ -187,7 +187,7 @@ func (p *Partition) stored(sp *entries) Seq {
 // archivable reports whether an entry may go: the stores have it, and nobody holds it.
 func (p *Partition) archivable(sp *entries, r arena.Record) bool {
 	i, ok := p.sink(StoreSink)
-	return ok && sp.def.MemoryLimit > 0 && p.sinks[i].watermark >= max(Seq(r.Version()), sp.archived.since) &&
+	return ok && sp.def.Archives() && p.sinks[i].watermark >= max(Seq(r.Version()), sp.archived.since) &&
 		!isHidden(r) && !kindOf(r).IsStructure() && Time(r.Deadline()) == Never && !p.txns.holds(sp.def.ID, r.Key())
 }
 
@@ -225,10 +225,10 @@ func (p *Partition) ArchivesSpace(id ID) bool {
 	return sp != nil && sp.archives()
 }
 
-// MemoryLimit returns the limit of a space, 0 if it has none. Any goroutine may call it.
+// MemoryLimit returns the limit of a space that archives, and otherwise 0. Any goroutine may call it.
 func (p *Partition) MemoryLimit(id ID) int64 {
 	if sp := p.space(id); sp != nil {
-		return sp.def.MemoryLimit
+		return sp.def.archiveLimit()
 	}
 	return 0
 }
@@ -502,5 +502,5 @@ const ArchivedTo = 70
 
 // filled reports whether a space that is being loaded has what it is to have in memory.
 func (sp *entries) filled(partitions int) bool {
-	return sp.def.MemoryLimit > 0 && sp.table.Size() >= sp.def.Share(partitions)*ArchivedTo/100
+	return sp.def.Archives() && sp.table.Size() >= sp.def.Share(partitions)*ArchivedTo/100
 }

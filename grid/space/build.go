@@ -12,6 +12,7 @@ func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
 	next.def, next.hasDecimals = def, def.HasDecimals()
 	next.limits = def.Source.Limits.List()
+	next.table.SetTight(def.charged())
 	next.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
 		decimals := def.decimalsIn(x)

@@ -68,6 +68,7 @@ const (
 	Cleared         // the space was cleared
 	Exhausted       // moved to the dead-letter space after its last attempt
 	Replaced        // a structure has made way for the entry that the same command writes; of an Updated: a plain entry has become a structure
+	Evicted         // the space's eviction policy deleted it; from LevelEviction on
 )
 
 // String returns the word used in events, "" for NoCause.
@@ -85,6 +86,8 @@ func (c Cause) String() string {
 		return "exhausted"
 	case Replaced:
 		return "replaced"
+	case Evicted:
+		return "evicted"
 	}
 	return ""
 }

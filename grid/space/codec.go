@@ -124,7 +124,7 @@ func appendDefinition(dst []byte, d *Definition) []byte {
 	numbered := d.numberedFields()
 	dst = binary.AppendUvarint(dst, uint64(d.ID))
 	dst = appendString(dst, d.Name)
-	dst = append(dst, byte(d.Shape)|boolByte(d.MemoryLimit != 0)*hasMemoryLimit|boolByte(len(numbered) > 0)*hasExtra)
+	dst = append(dst, byte(d.Shape)|boolByte(d.Archives())*hasMemoryLimit|boolByte(len(numbered) > 0)*hasExtra)
 	dst = appendString(dst, d.Key)
 	dst = binary.AppendVarint(dst, int64(d.Lease))
 	dst = binary.AppendVarint(dst, int64(d.ScanLimit))
@@ -147,7 +147,7 @@ func appendDefinition(dst []byte, d *Definition) []byte {
 	for _, f := range listed {
 		dst = append(appendString(dst, f.Path), byte(f.Type))
 	}
-	if d.MemoryLimit != 0 {
+	if d.Archives() {
 		dst = binary.AppendVarint(dst, d.MemoryLimit)
 	}
 	if len(numbered) > 0 {

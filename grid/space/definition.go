@@ -130,8 +130,14 @@ type Definition struct {
 	// and the snapshots of watches have what is in memory, and nothing can be taken,
 	// claimed, changed or cleared by a filter. Entries with a lease always stay in
 	// memory: a space that is full of them takes no writes until some end. 0 is no limit; otherwise a grid refuses less
-	// than LeastMemoryLimit.
+	// than LeastMemoryLimit. That is what happens by default: Evict chooses otherwise.
 	MemoryLimit int64
+	// Evict says what happens at MemoryLimit. With any policy but EvictToArchive, all entries are in memory and
+	// the space works as one without a limit does. Without a limit, no policy deletes anything.
+	Evict Eviction
+	// SharedLimit says that MemoryLimit is for all spaces together that have this set. CONFIG SET maxmemory sets it on the
+	// Redis databases, and altering the limit or the policy of one of them clears it there.
+	SharedLimit bool
 	// Mode says which processes hold the entries. It is fixed when the space is created. Any mode
 	// but Partitioned needs LevelOrigins.
 	Mode Distribution
@@ -226,11 +232,13 @@ func (d *Definition) Validate() error {
 		return bad("its numbered fields do not read, or have more than %d bytes", MaxExtraBytes)
 	case d.distributionProblem() != "":
 		return bad("%s", d.distributionProblem())
-	case d.Together && (d.Mode != Partitioned || d.Routing != "" || d.MemoryLimit != 0 || d.DeadLetter != 0):
-		return bad("a space whose keys are kept together has no other mode, routing field, memory limit or dead letters")
+	case d.evictionProblem() != "":
+		return bad("%s", d.evictionProblem())
+	case d.Together && (d.Mode != Partitioned || d.Routing != "" || d.Archives() || d.DeadLetter != 0):
+		return bad("a space whose keys are kept together has no other mode, routing field, dead letters, or memory limit without an eviction policy")
 	case d.MemoryLimit < 0:
 		return bad("a memory limit must not be negative")
-	case d.MemoryLimit > 0 && d.Group != "":
+	case d.Archives() && d.Group != "":
 		return bad("a space whose entries are handed out in order has no memory limit: all of a group have to be there")
 	case len(d.Group) > MaxNameBytes, len(d.Routing) > MaxNameBytes:
 		return bad("a field name has at most %d bytes", MaxNameBytes)

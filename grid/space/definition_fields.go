@@ -29,7 +29,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
-	return append(b, d.Extra...)
+	return append(d.appendEviction(b), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -60,6 +60,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			readDecimals(d, &value)
 		case fieldLimits:
 			d.Source.Limits = readLimits(&value)
+		case fieldEviction:
+			readEviction(d, &value)
 		default:
 			d.Extra = append(d.Extra, start[:len(start)-len(fields.b)]...)
 			continue
@@ -74,6 +76,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.Evict != EvictToArchive:
+		return LevelEviction
 	case d.Source.Limits != Limits{}:
 		return LevelOrdered
 	case d.HasDecimals():
@@ -94,6 +98,7 @@ func (d *Definition) Bare() Definition {
 	bare := *d
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
 	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
+	bare.MemoryLimit, bare.Evict, bare.SharedLimit = d.archiveLimit(), EvictToArchive, false
 	bare.Fields = d.listedFields()
 	return bare
 }

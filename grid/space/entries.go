@@ -2,6 +2,7 @@ package space
 
 import (
 	"hash/maphash"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
@@ -17,6 +18,7 @@ type entries struct {
 	groups      *groups       // nil if the definition names no group
 	indexes     []*fieldIndex // as in def.Indexes
 	archived    *archived
+	evicted     *atomic.Uint64 // see TakeEvicted
 	structures  *structureTable
 	expired     *expiredEntries // empty unless the space is eventual
 	seed        maphash.Seed
@@ -32,8 +34,9 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
-		limits: def.Source.Limits.List(),
+		limits: def.Source.Limits.List(), evicted: new(atomic.Uint64),
 	}
+	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
 		sp.indexes[i] = &fieldIndex{Index: x, decimals: def.decimalsIn(x)}

@@ -15,7 +15,7 @@ type spaces struct {
 	near [8]nearSpace
 	ids  []ID       // ascending
 	all  []*entries // as in ids
-	// The numbers of spaces that load rows on a miss, and that have a memory limit.
+	// The numbers of spaces that load rows on a miss, and that archive.
 	onMiss, limited int
 }
 
@@ -102,7 +102,7 @@ func (s *spaces) count(sp *entries, by int) {
 	if sp.def.Source.OnMiss {
 		s.onMiss += by
 	}
-	if sp.def.MemoryLimit > 0 {
+	if sp.def.Archives() {
 		s.limited += by
 	}
 }

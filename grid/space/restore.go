@@ -382,7 +382,7 @@ func (l *Loader) Define(def Definition) error {
 		return &CorruptError{What: fmt.Sprintf("loaded state: space %d is defined twice or has no number", def.ID)}
 	}
 	sp := newEntries(def.Clone(), l.p.seed)
-	if def.MemoryLimit > 0 {
+	if def.Archives() {
 		sp.archived.since = l.p.origin.Seq
 	}
 	l.p.setSpace(def.ID, sp)
@@ -393,7 +393,7 @@ func (l *Loader) Define(def Definition) error {
 // Expect makes room for about so many entries of a defined space, before they are added.
 // It allocates some 24 bytes for each at once.
 func (l *Loader) Expect(id ID, entries int) {
-	if sp := l.spaces[id]; sp != nil && sp.def.MemoryLimit == 0 {
+	if sp := l.spaces[id]; sp != nil && !sp.def.Archives() {
 		sp.records.Reserve(entries)
 	}
 }

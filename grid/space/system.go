@@ -31,6 +31,8 @@ func (p *Partition) applySystem(c *Command) Reply {
 			code = p.applyArchive(o)
 		case OpLoad:
 			code = p.applyLoad(o)
+		case OpEvict:
+			code = p.applyEvict(o)
 		case OpLevel:
 			code = p.applyLevel(o)
 		case OpClock:
@@ -120,7 +122,7 @@ func (p *Partition) applyDefine(o *Op) Code {
 	case slices.Equal(appendDefinition(nil, &sp.def), o.Value):
 		return OK
 	default:
-		if def.MemoryLimit > 0 && !sp.archives() {
+		if def.Archives() && !sp.archives() {
 			sp.archived.since = p.seq
 		}
 		p.setSpace(def.ID, sp.redefine(def))

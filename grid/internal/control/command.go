@@ -135,6 +135,8 @@ type AlterSpace struct {
 	// Lease and LargeHashes need space.LevelStructures. A Lease of 0 is none.
 	Lease       *time.Duration
 	LargeHashes *bool
+	// Evict needs space.LevelEviction.
+	Evict *space.Eviction
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -292,7 +294,12 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 			c.Lease = codec.Optional(d, func(d *codec.Decoder) time.Duration { return time.Duration(d.Int()) })
 			c.LargeHashes = codec.Optional(d, (*codec.Decoder).Bool)
 		}
+		if len(d.B) > 0 {
+			c.Evict = codec.Optional(d, readEviction)
+		}
 		return c
+	case kindSetDatabaseMemory:
+		return &SetDatabaseMemory{Limit: codec.Optional(d, (*codec.Decoder).Int), Evict: codec.Optional(d, readEviction)}
 	case kindSetSink:
 		return &SetSink{Name: d.String(space.MaxNameBytes), Required: d.Bool()}
 	case kindMendReplica:
@@ -412,10 +419,15 @@ func (c *AlterSpace) encode(e *codec.Encoder) {
 		codec.PutOptional(e, c.Lease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 		codec.PutOptional(e, c.LargeHashes, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
 	}
+	if c.Evict != nil {
+		codec.PutOptional(e, c.Evict, putEviction)
+	}
 }
 
-// needsStructures reports whether the alteration needs space.LevelStructures.
-func (c *AlterSpace) needsStructures() bool { return c.Lease != nil || c.LargeHashes != nil }
+// needsStructures reports whether the alteration needs space.LevelStructures or a later one.
+func (c *AlterSpace) needsStructures() bool {
+	return c.Lease != nil || c.LargeHashes != nil || c.Evict != nil
+}
 
 func (c *SetSink) encode(e *codec.Encoder) {
 	e.String(c.Name)

@@ -87,6 +87,9 @@ func (s *State) after(command Command) (*State, Reply) {
 
 // allows refuses what the level of the cluster does not have yet.
 func (s *State) allows(command Command) Reply {
+	if reply := s.allowsEviction(command); reply.Code != OK {
+		return reply
+	}
 	if _, ok := command.(*SetAccess); ok && s.Level < space.LevelManaged {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("there are users from level %d on, and the grid is at %d", space.LevelManaged, s.Level)}
 	}

@@ -183,7 +183,7 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "takes its keys from other fields than the table"
 	case old.Together:
 		problem = "keeps its keys together"
-	case old.MemoryLimit > 0:
+	case old.MemoryLimit > 0 && (!old.Evict.Deletes() || !def.Source.OnMiss):
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
 	case old.Mode == space.Eventual:
 		problem = "is eventual"
@@ -245,7 +245,7 @@ func (s *State) protectsReaders(command Command) Reply {
 	case *DropSpace:
 		id = c.Space
 	case *AlterSpace:
-		if c.MemoryLimit != nil && *c.MemoryLimit != 0 {
+		if s.limitHarmsReader(c) {
 			id = c.Space
 		}
 	case *RemoveSink:

@@ -10,6 +10,7 @@ import (
 func (c *CreateSpace) apply(d *draft) Reply {
 	def := cloneDefinition(&c.Definition)
 	def.ID, def.Collisions, def.Origins, def.Source = 0, 0, 0, space.Source{}
+	d.inheritMemory(&def)
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
@@ -129,8 +130,7 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	if c.DeadLetter != nil {
 		def.DeadLetter = *c.DeadLetter
 	}
-	if c.MemoryLimit != nil {
-		def.MemoryLimit = *c.MemoryLimit
+	if c.alterMemory(&def); c.MemoryLimit != nil {
 		if r := d.checkLimit(&def); r.Code != OK {
 			return r
 		}

@@ -17,17 +17,17 @@ const BrowsePage = 1024
 // older. If it returns false the search omits entries, and it logs a warning.
 func (h *Handle) complete(id space.ID) bool {
 	def, ok := h.Router.State().SpaceByID(id)
-	if !ok || def.MemoryLimit == 0 && !def.Source.OnMiss {
+	if !ok || !def.Archives() && !def.Source.OnMiss {
 		return true
 	}
 	h.warnMemoryOnly(def)
 	return false
 }
 
-// MemoryLimited reports whether a space has a memory limit, as far as this handle knows.
+// MemoryLimited reports whether a space archives at a memory limit, as far as this handle knows.
 func (h *Handle) MemoryLimited(id space.ID) bool {
 	def, ok := h.Router.State().SpaceByID(id)
-	return ok && def.MemoryLimit > 0
+	return ok && def.Archives()
 }
 
 // browse yields the matches in memory and in the archive, partition by partition.

@@ -30,6 +30,11 @@ func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.D
 			return space.Definition{}, err
 		}
 	}
+	if def.Evict != space.EvictToArchive {
+		if err := h.NeedLevel(ctx, space.LevelEviction, "an eviction policy"); err != nil {
+			return space.Definition{}, err
+		}
+	}
 	reply, err := h.Router.Control(ctx, &control.CreateSpace{Definition: def})
 	if err != nil {
 		return space.Definition{}, AsRefusal(err)
@@ -93,6 +98,11 @@ func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSp
 	}
 	if (&space.Definition{Fields: c.AddFields}).HasDecimals() {
 		if err := h.NeedLevel(ctx, space.LevelDecimal, "a decimal field"); err != nil {
+			return space.Definition{}, err
+		}
+	}
+	if c.Evict != nil {
+		if err := h.NeedLevel(ctx, space.LevelEviction, "an eviction policy"); err != nil {
 			return space.Definition{}, err
 		}
 	}

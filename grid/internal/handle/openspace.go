@@ -20,6 +20,8 @@ type SpaceOptions struct {
 	Lease time.Duration
 	// MemoryLimit is in bytes, as in space.Definition. An existing space is altered to it.
 	MemoryLimit int64
+	// Evict is what the space does at that limit, as in space.Definition. An existing space is altered to it.
+	Evict space.Eviction
 }
 
 // OpenSpace implements grid.OpenSpaceWith for a struct's layout, and returns the space's definition. mode
@@ -29,7 +31,7 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	if err != nil {
 		return nil, err
 	}
-	wanted.Lease, wanted.MemoryLimit = o.Lease, o.MemoryLimit
+	wanted.Lease, wanted.MemoryLimit, wanted.Evict = o.Lease, o.MemoryLimit, o.Evict
 	def, err := h.Describe(ctx, name)
 	if errors.Is(err, space.ErrNoSpace) {
 		if err := c.Plan.Storable(); err != nil {
@@ -56,10 +58,13 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
 		alter.MemoryLimit = &o.MemoryLimit
 	}
+	if o.Evict != space.EvictToArchive && o.Evict != def.Evict {
+		alter.Evict = &o.Evict
+	}
 	if o.Lease != 0 && o.Lease != def.Lease {
 		alter.Lease = &o.Lease
 	}
-	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Lease != nil {
+	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Evict != nil || alter.Lease != nil {
 		if def, err = h.AlterSpace(ctx, name, alter); err != nil {
 			return nil, err
 		}

@@ -130,7 +130,7 @@ func (s *watchScope) unwatchedArchives(state *control.State) (ids []space.ID) {
 	defer s.mu.Unlock()
 	for i := range state.Spaces {
 		def := &state.Spaces[i]
-		if _, watched := s.mu.newest[def.Name]; !watched && def.MemoryLimit > 0 {
+		if _, watched := s.mu.newest[def.Name]; !watched && def.Archives() {
 			ids = append(ids, def.ID)
 		}
 	}

@@ -61,7 +61,7 @@ type Event struct {
 	Space     string // the space's name; set only by WatchSpaces
 	Partition space.PartitionID
 	Seq       space.Seq // of the change; for a Snapshot, the entry's version
-	Cause     string    // Removed: deleted, taken, expired, cleared, exhausted or replaced; Reset: why
+	Cause     string    // Removed: deleted, taken, expired, evicted, cleared, exhausted or replaced; Reset: why
 	Entry     Entry     // Removed, Claimed: only the key
 	Before    Entry     // the previous entry, in spaces of fields; Value is nil if it is unknown or there was none
 	Previous  Version   // the previous version; 0 if there was none

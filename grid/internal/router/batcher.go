@@ -247,7 +247,7 @@ func (c *Call) memoryOnly(state *control.State) bool {
 	last := space.ID(0)
 	for i := range c.Ops {
 		if id := c.Ops[i].Space; id != last && id != 0 {
-			if def, ok := state.SpaceByID(id); !ok || def.MemoryLimit != 0 {
+			if def, ok := state.SpaceByID(id); !ok || def.Archives() {
 				return false
 			}
 			last = id

@@ -62,7 +62,7 @@ func (r *Router) batchable(ctx context.Context, lookups []*Lookup) bool {
 			return false
 		}
 		if l.Space != last {
-			if def, ok := state.SpaceByID(l.Space); !ok || def.MemoryLimit != 0 {
+			if def, ok := state.SpaceByID(l.Space); !ok || def.Archives() {
 				return false
 			}
 			last = l.Space

@@ -121,6 +121,8 @@ type Get struct {
 	Observe bool
 	// Query, if not nil, is run on the entry's structure, from space.LevelStructures on. It excludes Settled and Observe.
 	Query *structure.Query
+	// Untouched keeps the read from counting as a use of the key. It must be false below space.LevelEviction.
+	Untouched bool
 }
 
 // Found is the answer to a Get: Code is space.OK, space.CodeNotFound,

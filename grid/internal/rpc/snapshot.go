@@ -54,22 +54,29 @@ const (
 	getSettled = 1
 	getObserve = 2
 	getQuery   = 3 // the query follows
+	// getUntouched is a flag beside those.
+	getUntouched = 1 << 7
 )
 
 func appendGetMode(dst []byte, get *Get) []byte {
+	var flags byte
+	if get.Untouched {
+		flags = getUntouched
+	}
 	switch {
 	case get.Query != nil:
-		return wire.AppendBytes(append(dst, getQuery), get.Query.Append(nil))
+		return wire.AppendBytes(append(dst, flags|getQuery), get.Query.Append(nil))
 	case get.Settled:
-		return append(dst, getSettled)
+		return append(dst, flags|getSettled)
 	case get.Observe:
-		return append(dst, getObserve)
+		return append(dst, flags|getObserve)
 	}
-	return append(dst, getPlain)
+	return append(dst, flags|getPlain)
 }
 
 func parseGetMode(p *wire.Parser, get *Get) {
 	mode := p.Byte()
+	get.Untouched, mode = mode&getUntouched != 0, mode&^getUntouched
 	if get.Settled, get.Observe = mode == getSettled, mode == getObserve; mode < getQuery {
 		return
 	}

@@ -101,7 +101,7 @@ func (v *View) noteDefinition(def *space.Definition) error {
 // checkWhole refuses a space of which the partitions hold only a part in memory.
 func checkWhole(def *space.Definition) error {
 	switch {
-	case def.MemoryLimit > 0:
+	case def.Archives():
 		return &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q has a memory limit, and a view holds a space whole", def.Name),
 			Hint: "lift the limit, or read the space directly",

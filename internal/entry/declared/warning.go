@@ -16,7 +16,7 @@ const OnMiss = "the space loads rows from a database when their key is used: que
 // Warning returns all that a description of a space has to warn of, or "".
 func Warning(def *space.Definition, partitions int) string {
 	warning := Scattered(def, partitions)
-	if def.MemoryLimit > 0 {
+	if def.Archives() {
 		warning = strings.TrimPrefix(warning+"; "+MemoryOnly, "; ")
 	}
 	if def.Source.OnMiss {

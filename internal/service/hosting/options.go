@@ -21,6 +21,8 @@ type Options struct {
 	// member's view of the space, or else the nearest replica. Grid.Clock uses that view too, so that a
 	// remaining lease needs no leader either.
 	LocalReads space.ID
+	// NoTouch keeps the reads of a batch from counting as uses for eviction, except those that share a command with a write.
+	NoTouch bool
 
 	// Txn marks a transaction as a port's, which has higher limits.
 	Txn *PortTxn
@@ -40,6 +42,7 @@ func WithOptions(ctx context.Context, o Options) context.Context {
 	o.ZeroCopy = o.ZeroCopy || outer.ZeroCopy
 	o.Uncounted = o.Uncounted || o.ZeroCopy || outer.Uncounted
 	o.LocalReads = cmp.Or(o.LocalReads, outer.LocalReads)
+	o.NoTouch = o.NoTouch || outer.NoTouch
 	o.Txn = cmp.Or(o.Txn, outer.Txn)
 	o.Unversioned = o.Unversioned || outer.Unversioned
 	if o.Labeler == nil {

@@ -51,4 +51,5 @@ var controlRights = map[string]access.Right{
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
 	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
 	"SetBackups": membersOnly, "SetSlowDisk": membersOnly, "SetLimits": membersOnly,
+	"SetDatabaseMemory": membersOnly, // the Redis port checks the rights on all databases
 }

@@ -75,7 +75,7 @@ func (t *Table) move(rec Record, from ref) {
 // takeVictim returns the finished slab with the most garbage, out of the lists,
 // or nil while garbage is within its limit.
 func (s *slabs) takeVictim() *slab {
-	if s.sealedDead*100 <= s.sealedUsed*garbageLimit || s.sealedDead <= min(s.live, smallGarbage) {
+	if s.sealedDead*100 <= s.sealedUsed*garbageLimit || !s.tight && s.sealedDead <= min(s.live, smallGarbage) {
 		return nil
 	}
 	for b := len(s.victims) - 1; b >= 0; b-- {

@@ -14,6 +14,8 @@ const (
 	minSlabLen  = 4 << 10
 	maxSlabLen  = 128 << 10
 	slabsOfLive = 4
+	// tightSlabsOfLive replaces that in a tight table.
+	tightSlabsOfLive = 16
 	// keptSlabs is how many times shorter those of compaction are: the second
 	// unfinished slab is to take next to nothing.
 	keptSlabs = 4
@@ -124,6 +126,7 @@ type slabs struct {
 	tail, kept *slab // nil at first
 	nextID     uint64
 	idMask     uint64 // numbers come round after it
+	tight      bool   // see Table.SetTight
 
 	count    int // of slabs
 	live     int // bytes of live records
@@ -176,6 +179,9 @@ func (s *slabs) append(n int, end **slab) (ref, []byte) {
 // slabLen chooses the length of the next slab, which must hold n bytes, some times shorter
 // than usual.
 func (s *slabs) slabLen(n, shorter int) int {
+	if s.tight { // a multiple of n, so that records of one size leave no unused end
+		return max(min(max(s.live/tightSlabsOfLive, minSlabLen), maxSlabLen)/shorter/n, 1) * n
+	}
 	want := max(s.live/slabsOfLive/shorter, n, minSlabLen)
 	return min(1<<bits.Len(uint(want-1)), maxSlabLen/shorter)
 }

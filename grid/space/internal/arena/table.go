@@ -14,7 +14,7 @@ import (
 // Table holds the entries of one space in one partition.
 //
 // One goroutine writes: only it may call Find, Peek, Put, PutWith, Delete, Reserve, Bytes and Image. Any
-// goroutine may call Get, ByOrder, Ascend, Len and Size at any time, also while
+// goroutine may call Get, ByOrder, Ascend, Len, Live and Size at any time, also while
 // the writer works; none of them waits. An empty table takes a few hundred bytes.
 //
 // What a reader holds is never wrong, only old. During its call a write becomes
@@ -40,6 +40,7 @@ type Table struct {
 type written struct {
 	found   place                  // by Find, until the next write
 	newest  uint64                 // the highest version of a record so far
+	live    atomic.Int64           // bytes of the live records, as of the last write
 	standIn atomic.Pointer[[]byte] // of the record that is busy, while one is: see overwrite
 }
 
@@ -203,8 +204,11 @@ func (t *Table) finish() {
 	t.publishSize(t.slabs.capacity + t.index.bytes() + t.pages.bytes)
 }
 
-// publishSize stores the size if it has changed, which it seldom does.
+// publishSize stores the size and the live bytes if they have changed, which the size seldom does.
 func (t *Table) publishSize(n int) {
+	if live := int64(t.slabs.live); t.live.Load() != live {
+		t.live.Store(live)
+	}
 	if t.size.Load() != int64(n) {
 		t.size.Store(int64(n))
 	}
@@ -220,9 +224,16 @@ func (t *Table) Reserve(n int) {
 	}
 }
 
+// SetTight makes a small table keep to the share of garbage that a large one has, and use shorter slabs. Its writes then
+// move more records. Only the writer may call it.
+func (t *Table) SetTight(tight bool) { t.slabs.tight = tight }
+
 // Size returns the bytes that the table took after the last write. Memory that
 // only readers and images still hold is not counted.
 func (t *Table) Size() int64 { return t.size.Load() }
+
+// Live returns the bytes of the entries' records after the last write.
+func (t *Table) Live() int64 { return t.live.Load() }
 
 // Bytes is what a table takes.
 type Bytes struct {

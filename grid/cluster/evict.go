@@ -1,0 +1,285 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/eviction"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
+)
+
+const (
+	// Thresholds in percent of the limit. Eviction starts above evictFrom and aims at evictTo, so it runs in batches and ahead
+	// of the writes. Those wait above evictHold, which leaves room for the ones in flight.
+	evictFrom = 95
+	evictTo   = 94
+	evictHold = 98
+	// evictTime is the timeout of one pass, so that a group without a quorum does not stop the eviction in others for long.
+	evictTime = time.Second
+	// evictAgain is the pause of a waiting write after a pass that has freed nothing.
+	evictAgain = 5 * time.Millisecond
+	// evictPatience is how long writes wait for other leaders to delete colder entries, before this member deletes its own.
+	evictPatience = 3 * dutyEvery
+)
+
+// evictor keeps the spaces that have an eviction policy within their limits. There is one on each member.
+//
+// It samples the entries of all of the member's replicas, so that the coldest go first whichever group has them, and
+// proposes the victims of the groups that the member leads. The other leaders come to the same conclusion about theirs.
+type evictor struct {
+	n      *localNode
+	cached atomic.Pointer[evictingSpaces]
+	due    chan struct{} // capacity 1
+	passed wake.Notifier // signals the end of a pass over all pools
+	uses   useSender
+
+	counting sync.Mutex // guards evicted and evictedTotal
+	evicted  map[space.ID]uint64
+	// evictedTotal includes the spaces that were dropped.
+	evictedTotal uint64
+}
+
+func (e *evictor) init(n *localNode) {
+	e.n, e.due, e.evicted = n, make(chan struct{}, 1), map[space.ID]uint64{}
+	e.uses.n, e.uses.due, e.uses.peers = n, make(chan struct{}, 1), map[MemberID]*unsentUses{}
+}
+
+// admit blocks until the spaces that a command grows are below evictHold. It fails with space.CodeFull at until or when
+// ctx ends, and at once if nothing can be deleted.
+func (e *evictor) admit(ctx context.Context, h *groupReplica, home space.PartitionID, c *space.Command, until time.Time) error {
+	for _, id := range e.crowded(c.Ops) {
+		if growth.Of(c.Ops) < growth.Adds || !h.grows(home, c, id) {
+			continue
+		}
+		if err := e.awaitRoom(ctx, id, until); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
+func (e *evictor) crowded(ops []space.Op) (ids []space.ID) {
+	s := e.spaces()
+	if len(s.pools) == 0 {
+		return nil
+	}
+	bytes := int64(0)
+	for i := range ops {
+		id := ops[i].Space
+		if bytes += mayAdd(&ops[i]); i+1 < len(ops) && ops[i+1].Space == id {
+			continue
+		}
+		if pool := s.poolOf[id]; pool != nil && !slices.Contains(ids, id) && !e.spend(pool, bytes) {
+			ids = append(ids, id)
+		}
+		bytes = 0
+	}
+	return ids
+}
+
+// mayAdd estimates the bytes that an operation adds, to tell when a pool has to be measured again.
+func mayAdd(o *space.Op) int64 {
+	const perEntry = 128
+	bytes := int64(perEntry + len(o.Key) + len(o.Value))
+	for i := range o.Mutations {
+		bytes += int64(len(o.Mutations[i].Arg)) + int64(o.Mutations[i].Offset)
+	}
+	return bytes
+}
+
+// spend reports whether a pool is below evictHold, and starts the eviction if it is due.
+func (e *evictor) spend(pool *memoryPool, bytes int64) bool {
+	if pool.credit.Add(-bytes) >= 0 {
+		return true
+	}
+	used := e.measure(pool).estimate
+	pool.credit.Store(min(pool.limit/creditDivisor, pool.percent(evictHold)-used))
+	if used > pool.percent(evictFrom) && pool.policy.Deletes() {
+		wake.Signal(e.due)
+	}
+	return used <= pool.percent(evictHold)
+}
+
+func (e *evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, until)
+	defer cancel()
+	var tried *memoryPool // by the last pass
+	for before := int64(0); ; {
+		pool := e.spaces().poolOf[id]
+		if pool == nil {
+			return nil
+		}
+		used := e.measure(pool).estimate
+		switch {
+		case used <= pool.percent(evictHold):
+			return nil
+		case !pool.policy.Deletes():
+			return rpc.NoRoom(pool.full()+", and has the policy "+pool.policy.String(), "delete entries, raise the limit, or choose a policy that evicts")
+		case pool == tried && pool.exhausted.Load():
+			return rpc.NoRoom(pool.full()+", and has no entry that the policy "+pool.policy.String()+" may evict", "delete entries, raise the limit, or choose another policy")
+		case ctx.Err() != nil, pool == tried && used >= before && !backoff.Pause(ctx, evictAgain):
+			return &space.Error{Code: space.CodeFull, Detail: pool.full() + ", and eviction is behind", Hint: "nothing was changed; try again, or raise the limit"}
+		}
+		passed := e.passed.Changed()
+		wake.Signal(e.due)
+		select {
+		case <-passed:
+			tried, before = pool, used
+		case <-ctx.Done():
+		}
+	}
+}
+
+// check starts the eviction if any pool may need it. Leaders call it in each round, for growth that no write has announced.
+func (e *evictor) check() {
+	if slices.ContainsFunc(e.spaces().pools, func(pool *memoryPool) bool { return pool.policy.Deletes() }) {
+		wake.Signal(e.due)
+	}
+}
+
+// run evicts whenever it is due, until the member closes.
+func (e *evictor) run() {
+	var samples []eviction.Sample
+	for {
+		select {
+		case <-e.due:
+		case <-e.n.ctx.Done():
+			return
+		}
+		for _, pool := range e.spaces().pools {
+			use := e.measure(pool)
+			if !pool.policy.Deletes() || use.estimate <= pool.percent(evictFrom) {
+				pool.exhausted.Store(false)
+				pool.leftToOthers = time.Time{}
+				continue
+			}
+			var proposed bool
+			if samples, proposed = e.pass(pool, use, samples[:0]); proposed {
+				wake.Signal(e.due)
+			}
+			clear(samples) // their keys keep slabs in memory
+		}
+		e.passed.Notify()
+	}
+}
+
+// pass deletes one batch of a pool's entries, and reports whether it has. samples is scratch space.
+func (e *evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
+	ctx, cancel := context.WithTimeout(e.n.ctx, evictTime)
+	defer cancel()
+	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
+	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)
+	ownOnly := !pool.leftToOthers.IsZero() && time.Since(pool.leftToOthers) > evictPatience
+	complete := !ownOnly
+	for h := range e.n.replicas() {
+		if !ownOnly || h.serving() != nil {
+			var err error
+			samples, err = e.sample(ctx, h, pool, float64(plan.Samples)/float64(max(use.entries, 1)), samples)
+			complete = complete && err == nil
+		}
+	}
+	pool.exhausted.Store(complete && len(samples) == 0)
+	proposed = e.propose(ctx, eviction.Choose(pool.policy, samples, plan))
+	switch {
+	case proposed || ownOnly || use.estimate <= pool.percent(evictHold):
+		pool.leftToOthers = time.Time{}
+	case pool.leftToOthers.IsZero() && len(samples) > 0:
+		pool.leftToOthers = time.Now()
+	}
+	return samples, proposed
+}
+
+// errOldDefinition means that a partition has yet to get the policy that the control state has.
+var errOldDefinition = errors.New("cluster: a partition has an earlier definition")
+
+// sample appends about the given fraction of a pool's entries in one replica. After an error it may have missed some.
+func (e *evictor) sample(ctx context.Context, h *groupReplica, pool *memoryPool, fraction float64, samples []eviction.Sample) ([]eviction.Sample, error) {
+	var found []space.Candidate
+	var stale error
+	first := len(samples)
+	err := h.group.Inspect(ctx, func() {
+		for _, p := range sortedPartitions(h.fsm.all()) {
+			for _, def := range pool.spaces {
+				_, entries := p.Charge(def.ID)
+				if entries == 0 {
+					continue
+				}
+				if has := p.Definition(def.ID); has.Evict != def.Evict || has.MemoryLimit != def.MemoryLimit {
+					stale = errOldDefinition
+					continue
+				}
+				found = p.Candidates(found[:0], def.ID, int(fraction*float64(entries))+1, rand.Uint64())
+				for i := range found {
+					samples = append(samples, eviction.Sample{Candidate: found[i], Partition: p.ID(), Space: def.ID, Lot: rand.Uint32()})
+				}
+			}
+		}
+	})
+	if err != nil {
+		return samples, fmt.Errorf("cluster: sample entries to evict: %w", err)
+	}
+	tracked, now := e.spaces().tracked, time.Now()
+	for i := first; i < len(samples); i++ {
+		if t, ok := tracked[samples[i].Space]; ok {
+			samples[i].Use = t.Use(eviction.Hash(samples[i].Key), now.Sub(t.since))
+		}
+	}
+	return samples, stale
+}
+
+// propose deletes the victims in the groups that this member leads, and reports whether any command was applied. What
+// fails is chosen again by a later pass.
+func (e *evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
+	byPlace := map[clockHand][]space.Candidate{}
+	for i := range victims {
+		at := clockHand{victims[i].Partition, victims[i].Space}
+		byPlace[at] = append(byPlace[at], victims[i].Candidate)
+	}
+	var applied atomic.Bool
+	var wg sync.WaitGroup
+	for h := range e.n.replicas() {
+		var commands []systemCommand
+		for at, entries := range byPlace {
+			if h.fsm.partition(at.partition) != nil {
+				commands = append(commands, systemCommand{at.partition, space.EvictCommand(at.space, entries)})
+			}
+		}
+		if l := h.serving(); l != nil && len(commands) > 0 {
+			wg.Go(func() {
+				if err := h.proposeSystem(ctx, l, commands); err != nil {
+					h.log.Debug("an eviction is put off", "err", err)
+					return
+				}
+				applied.Store(true)
+			})
+		}
+	}
+	wg.Wait()
+	return applied.Load()
+}
+
+// evictedCounts returns how many entries this member's replicas have evicted since it started, in one space and in all.
+func (e *evictor) evictedCounts(id space.ID) (inSpace, total uint64) {
+	e.counting.Lock()
+	defer e.counting.Unlock()
+	for h := range e.n.replicas() {
+		for _, p := range h.fsm.all() {
+			if n := p.TakeEvicted(id); n > 0 {
+				e.evicted[id] += n
+				e.evictedTotal += n
+			}
+		}
+	}
+	return e.evicted[id], e.evictedTotal
+}
