@@ -62,7 +62,7 @@ func (x *exporter) fromSnapshot(ctx context.Context) error {
 	defer s.Release()
 	entry := func(e *space.Entry) error { return x.entry(&grid.Entry{Key: e.Key, Kind: e.Kind, Value: e.Value}) }
 	elements := func(root *space.Entry, page []structure.Element) error { return x.elements(root.Key, root.Kind, page) }
-	for page, err := range s.Scan(ctx, snapshot.Query{Space: x.def.ID, Archive: x.def.MemoryLimit > 0}) {
+	for page, err := range s.Scan(ctx, snapshot.Query{Space: x.def.ID, Archive: x.def.Archives()}) {
 		if err == nil {
 			err = s.Expand(ctx, x.def.ID, page, entry, elements)
 		}
@@ -74,7 +74,7 @@ func (x *exporter) fromSnapshot(ctx context.Context) error {
 }
 
 func (x *exporter) fromQuery(ctx context.Context, consistent bool) error {
-	for e, err := range x.g.Query(ctx, x.def.Name, nil, grid.QueryOptions{AllowScan: true, Archive: x.def.MemoryLimit > 0, Consistent: consistent}) {
+	for e, err := range x.g.Query(ctx, x.def.Name, nil, grid.QueryOptions{AllowScan: true, Archive: x.def.Archives(), Consistent: consistent}) {
 		switch {
 		case err != nil:
 		case e.Kind.IsStructure():

@@ -47,7 +47,7 @@ func (m matches) none(ctx context.Context, err error) error {
 // declares its fields such a filter was refused.
 func (m matches) misspelt(ctx context.Context) string {
 	def, err := m.g.Describe(ctx, m.space)
-	if err != nil || def.ListsFields() || def.MemoryLimit > 0 {
+	if err != nil || def.ListsFields() || def.Archives() {
 		return ""
 	}
 	if f, err := m.flags.form(); err == nil {

@@ -52,7 +52,7 @@ are more than --limit, the cursor for --after is printed on standard error.
 				case more:
 					a.Notef("more entries match: --limit is %d, and 0 prints all", o.Limit)
 				}
-				if def, err := g.Describe(ctx, args[0]); err == nil && (def.MemoryLimit > 0 && !o.Archive || def.Source.OnMiss) {
+				if def, err := g.Describe(ctx, args[0]); err == nil && (def.Archives() && !o.Archive || def.Source.OnMiss) {
 					a.noteMemoryOnly(g, args[0])
 				}
 				a.noteWarning(g.QueryWarning(ctx, args[0], f, o.OrderBy))

@@ -86,6 +86,7 @@ type termFlags struct {
 	maxAttempts              int
 	deadLetter               string
 	memoryLimit              cli.ByteSize
+	evict                    string
 	mode                     modeFlags
 }
 
@@ -97,7 +98,8 @@ func (f *termFlags) register(c *cobra.Command) {
 	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
 	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
 	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after --max-attempts")
-	c.Flags().Var(&f.memoryLimit, "memory-limit", "memory limit for entries, such as 64MiB, and at least 64KiB per partition; entries beyond it are evicted to the stores until requested by key, except those with a lease; 0 means no limit")
+	c.Flags().Var(&f.memoryLimit, "memory-limit", "memory limit for entries, such as 64MiB, and at least 64KiB per partition; --evict says what happens there; 0 means no limit")
+	c.Flags().StringVar(&f.evict, "evict", space.EvictToArchive.String(), evictUsage)
 }
 
 // parse returns the indexes and the declared fields.
@@ -125,6 +127,18 @@ func (f *termFlags) parse() (indexes []space.Index, fields []space.Field, err er
 	return indexes, fields, nil
 }
 
+// alterMemory adds the memory limit and the eviction policy to an alteration, if they are given.
+func (f *termFlags) alterMemory(c *cobra.Command, change *grid.Alteration) error {
+	if c.Flags().Changed("memory-limit") {
+		change.MemoryLimit = (*int64)(&f.memoryLimit)
+	}
+	policy, err := space.ParseEviction(f.evict)
+	if c.Flags().Changed("evict") {
+		change.Evict = &policy
+	}
+	return err
+}
+
 func (a *app) spaceCreateCommand() *cobra.Command {
 	var shape, mode string
 	var def space.Definition
@@ -134,6 +148,7 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 		Short: "Create a space",
 		Example: `  spacegrid space create seats --key id --index section --ordered section,price
   spacegrid space create sessions --shape bytes --lease 30m
+  spacegrid space create pages --shape bytes --memory-limit 1GiB --evict allkeys-lru
   spacegrid space create prices --key id --mode replicated --max-size 1GiB
   spacegrid space create jobs --key id --group customer --routing customer --max-attempts 5 --dead-letter failed`,
 		Args: cobra.ExactArgs(1),
@@ -141,6 +156,9 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 			def.Name, def.ClaimLease, def.MaxAttempts, def.MemoryLimit = args[0], terms.claimLease, terms.maxAttempts, int64(terms.memoryLimit)
 			var err error
 			if def.Shape, err = space.ParseShape(shape); err != nil {
+				return err
+			}
+			if def.Evict, err = space.ParseEviction(terms.evict); err != nil {
 				return err
 			}
 			if err := terms.mode.define(c, mode, &def); err != nil {
@@ -180,10 +198,13 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 	return c
 }
 
+const evictUsage = "at the memory limit: archive (move entries without a lease to the stores), noeviction (refuse writes), or delete by " +
+	"allkeys-lru, allkeys-lfu, allkeys-random, or among entries with a lease by volatile-lru, volatile-lfu, volatile-random, volatile-ttl"
+
 const largeHashesUsage = "keep a Redis hash of over 512 fields or 64KiB as a map: cheap to write, but hidden from queries"
 
 // alterable are the flags that say what to alter.
-var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes"}
+var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "evict", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes"}
 
 func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
@@ -228,8 +249,8 @@ the mode of a space cannot be changed.`,
 			if c.Flags().Changed("dead-letter") {
 				change.DeadLetter = &terms.deadLetter
 			}
-			if c.Flags().Changed("memory-limit") {
-				change.MemoryLimit = (*int64)(&terms.memoryLimit)
+			if err := terms.alterMemory(c, &change); err != nil {
+				return err
 			}
 			switch {
 			case rewrite:
@@ -291,6 +312,10 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	line("dead letters", v.DeadLetter)
 	if v.MemoryLimit > 0 {
 		t.Add("memory limit", humanize.IBytes(uint64(v.MemoryLimit)))
+	}
+	line("evict", v.Evict)
+	if v.SharedLimit {
+		t.Add("limit shared by", "the Redis databases")
 	}
 	for i := range v.Indexes {
 		t.Add("index "+v.Indexes[i].Name, indexText(&v.Indexes[i]))

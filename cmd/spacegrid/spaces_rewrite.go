@@ -89,7 +89,7 @@ func (r *rewriter) rewrite(ctx context.Context) error {
 // pass reads every entry, and returns how many values need converting. With write, it converts them.
 func (r *rewriter) pass(ctx context.Context, write bool) (found int, err error) {
 	r.batch, r.queued, r.misfits, r.unfit = r.g.NewBatch(), nil, nil, 0
-	for e, err := range r.g.Query(ctx, r.def.Name, nil, grid.QueryOptions{Archive: r.def.MemoryLimit > 0}) {
+	for e, err := range r.g.Query(ctx, r.def.Name, nil, grid.QueryOptions{Archive: r.def.Archives()}) {
 		if err != nil {
 			return found, err
 		}

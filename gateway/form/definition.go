@@ -35,6 +35,11 @@ type Definition struct {
 	// MemoryLimit is how many bytes the entries may take in memory; the others are kept in the
 	// stores. 0 is no limit.
 	MemoryLimit int64 `json:"memory_limit,omitempty"`
+	// Evict is what happens at that limit: archive (the default, which descriptions leave out), noeviction, or a policy
+	// that deletes entries, such as allkeys-lru.
+	Evict string `json:"evict,omitempty"`
+	// SharedLimit says that the limit is for all Redis databases together.
+	SharedLimit bool `json:"shared_limit,omitempty"`
 	// Mode is partitioned (the default, which descriptions leave out), replicated or eventual.
 	Mode string `json:"mode,omitempty"`
 	// MaxSize bounds a replicated or eventual space, in bytes; default 256 MiB.
@@ -94,6 +99,9 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		Lease: leaseText(d.Lease), ClaimLease: leaseText(d.ClaimLease), MaxAttempts: d.MaxAttempts, Consistency: consistencyOf(d.Mode),
 		MemoryLimit: d.MemoryLimit, MaxSize: d.SizeLimit(), Together: d.Together, LargeHashes: d.LargeHashes,
 	}
+	if d.Evict != space.EvictToArchive {
+		out.Evict, out.SharedLimit = d.Evict.String(), d.SharedLimit
+	}
 	if d.Mode != space.Partitioned {
 		out.Mode = d.Mode.String()
 	}
@@ -140,10 +148,15 @@ func leaseText(d time.Duration) string {
 // Parse validates and returns the definition, and resolves its dead-letter space.
 func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition, error) {
 	out := space.Definition{Name: d.Name, Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing, MaxAttempts: d.MaxAttempts, MemoryLimit: d.MemoryLimit}
-	out.Together, out.LargeHashes = d.Together, d.LargeHashes
+	out.Together, out.LargeHashes, out.SharedLimit = d.Together, d.LargeHashes, d.SharedLimit
 	err := d.parseMode(&out)
 	if err != nil {
 		return out, err
+	}
+	if d.Evict != "" {
+		if out.Evict, err = space.ParseEviction(d.Evict); err != nil {
+			return out, err
+		}
 	}
 	if d.Shape != "" {
 		if out.Shape, err = space.ParseShape(d.Shape); err != nil {
@@ -272,6 +285,7 @@ type Alteration struct {
 	OfflineFor  *string  `json:"offline_for"`  // empty: the default; see Definition
 	Lease       *string  `json:"lease"`        // empty: none
 	LargeHashes *bool    `json:"large_hashes"`
+	Evict       *string  `json:"evict"`
 }
 
 // Parse returns the alteration.
@@ -287,6 +301,13 @@ func (a *Alteration) Parse() (grid.Alteration, error) {
 			return out, err
 		}
 		out.Lease = &lease
+	}
+	if a.Evict != nil {
+		policy, err := space.ParseEviction(*a.Evict)
+		if err != nil {
+			return out, err
+		}
+		out.Evict = &policy
 	}
 	if a.ClaimLease != nil {
 		lease, err := parseLease(*a.ClaimLease)

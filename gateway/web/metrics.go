@@ -61,6 +61,8 @@ var (
 	descSpill   = prometheus.NewDesc("spacegrid_changelog_disk_bytes", "Bytes on disk of changes that memory has no room for.", nil, nil)
 	descHeld    = prometheus.NewDesc("spacegrid_member_entries", "Entries on this member, all replicas.", nil, nil)
 	descEntries = prometheus.NewDesc("spacegrid_space_entries", "Entries of a space on this member, all replicas.", []string{"space"}, nil)
+	descEvicted = prometheus.NewDesc("spacegrid_space_evicted_total", "Entries that the eviction policy of a space has deleted from this member's replicas.", []string{"space"}, nil)
+	descCounted = prometheus.NewDesc("spacegrid_space_counted_bytes", "Bytes that count against the memory limit of a space with an eviction policy.", []string{"space"}, nil)
 	descLeads   = prometheus.NewDesc("spacegrid_groups_led", "Groups that this member leads.", nil, nil)
 	descTerm    = prometheus.NewDesc("spacegrid_raft_term", "Term of a group as this member knows it.", []string{"group"}, nil)
 	descApplied = prometheus.NewDesc("spacegrid_raft_applied_index", "Last log entry applied by this member.", []string{"group"}, nil)
@@ -181,6 +183,10 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, x := range said.spaces[:min(len(said.spaces), maxSpaceSeries)] {
 		gauge(descEntries, x.Entries, x.Name)
+		if x.Counted > 0 || x.Evicted > 0 {
+			gauge(descCounted, x.Counted, x.Name)
+			out <- prometheus.MustNewConstMetric(descEvicted, prometheus.CounterValue, x.Evicted, x.Name)
+		}
 	}
 	for i := range said.sinks {
 		collectSink(&said.sinks[i], out)
@@ -285,6 +291,8 @@ func (st *memberStatus) collect(gauge func(*prometheus.Desc, float64, ...string)
 type spaceStatus struct {
 	Name    string  `json:"name"`
 	Entries float64 `json:"entries"`
+	Counted float64 `json:"counted_bytes"`
+	Evicted float64 `json:"evicted"`
 }
 
 func oneIf(yes bool) float64 {

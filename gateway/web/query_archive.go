@@ -9,13 +9,13 @@ const memoryOnlyField = `,"memory_only":true`
 // cannot be described it is false, and the search itself reports the error.
 func (s *Server) memoryLimited(r *http.Request) bool {
 	def, err := s.space(r)
-	return err == nil && def.MemoryLimit > 0
+	return err == nil && def.Archives()
 }
 
 // memoryOnly reports whether a search leaves out entries that are on disk or in a reader's database.
 func (s *Server) memoryOnly(r *http.Request, archive bool) bool {
 	def, err := s.space(r)
-	return err == nil && (def.MemoryLimit > 0 && !archive || def.Source.OnMiss)
+	return err == nil && (def.Archives() && !archive || def.Source.OnMiss)
 }
 
 // nothingInMemory is the problem of a read that has found nothing without the archive.

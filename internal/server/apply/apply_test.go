@@ -83,6 +83,8 @@ func TestSequenceOfFiles(t *testing.T) {
 
 			{false, "spaces:\n  new:\n  jobs: {key: no}", "f: line 3: jobs: key is id and cannot be altered to no: correct the file, or drop this first"},
 			{false, "spaces: {new: {}, carts: {lease: 1h}}", "the lease of the eventual space"},
+			{false, "spaces: {new: {}, carts: {evict: allkeys-lru}}", "so it has no eviction policy"},
+			{false, "spaces: {new: {evict: oldest}}", "unknown eviction policy"},
 			{false, "spaces: {new: {memory-limit: 1KiB}}", "memory-limit must be at least"},
 			{false, "spaces: {new: {}, jobs: {ordered: b}}", "replacing it takes spacegrid apply --prune --yes"},
 			{false, "spaces: {new: {dead-letter: none, max-attempts: 1}}", `"none"`},

@@ -44,6 +44,7 @@ func parseSpace(e yamlfile.Entry) (_ *spaceSpec, err error) {
 		"max-attempts": value(&d.MaxAttempts, yamlfile.Int),
 		"dead-letter":  value(&s.deadLetter, verbatim),
 		"memory-limit": value(&d.MemoryLimit, yamlfile.Size),
+		"evict":        value(&d.Evict, space.ParseEviction),
 		"max-size":     value(&d.MaxSize, parseMaxSize),
 		"offline-for":  value(&d.OfflineFor, parseOfflineFor),
 		"large-hashes": value(&d.LargeHashes, yamlfile.Bool),
@@ -156,6 +157,7 @@ func (p *planner) alterSpace(s *spaceSpec, have *space.Definition) error {
 		ClaimLease:  changed(d, "claim-lease", have.ClaimLease, want.ClaimLease),
 		MaxAttempts: changed(d, "max-attempts", have.MaxAttempts, want.MaxAttempts),
 		MemoryLimit: changed(d, "memory-limit", have.MemoryLimit, want.MemoryLimit),
+		Evict:       changed(d, "evict", have.Evict, want.Evict),
 		LargeHashes: changed(d, "large-hashes", have.LargeHashes, want.LargeHashes),
 	}
 	if changed(d, "max-size", cmp.Or(have.MaxSize, space.DefaultMaxSize), cmp.Or(want.MaxSize, space.DefaultMaxSize)) != nil {
