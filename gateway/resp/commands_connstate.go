@@ -66,7 +66,9 @@ type connState struct {
 	popBacklog bool
 	// readOnly is set by READONLY: reads by key from a replicated space may be stale.
 	readOnly bool
-	watched  []watchedKey
+	// noTouch is set by CLIENT NO-TOUCH, and inRead says that the running command is read-only.
+	noTouch, inRead bool
+	watched         []watchedKey
 	// declined is non-nil while a transaction is being staged or is running on an overlay.
 	declined *declinedOps
 	// holdReplies defers every reply, including errors.
