@@ -20,7 +20,7 @@ import (
 
 func hashActions() map[string]commandAction {
 	return map[string]commandAction{
-		"hdel":         {stage: stageHDel},
+		"hdel":         hashAction(1, stageHDel, hdelInSteps),
 		"hexists":      {stage: stageHExists},
 		"hget":         {stage: stageHGet, unbatched: readOfSmallHash(answerHGet)},
 		"hgetall":      {stage: stageHGetAll, unbatched: readOfSmallHash(answerHGetAll)},
@@ -29,11 +29,11 @@ func hashActions() map[string]commandAction {
 		"hkeys":        {stage: stageHKeys},
 		"hlen":         {stage: stageHLen},
 		"hmget":        {stage: stageHMGet},
-		"hmset":        {stage: stageHSet},
+		"hmset":        hashAction(2, stageHSet, hsetInSteps),
 		"hrandfield":   {stage: stageHRandField},
 		"hscan":        {stage: stageHScan},
-		"hset":         {stage: stageHSet},
-		"hsetnx":       {stage: stageHSetNX},
+		"hset":         hashAction(2, stageHSet, hsetInSteps),
+		"hsetnx":       hashAction(2, stageHSetNX, hsetInSteps),
 		"hstrlen":      {stage: stageHStrLen},
 		"hvals":        {stage: stageHVals},
 	}
@@ -309,19 +309,24 @@ func stageHSet(cs *connState, c Command) {
 		cs.refuse("ERR wrong number of arguments for '" + name + "' command")
 		return
 	}
-	mutations := make([]space.Mutation, 0, len(c.Args)/2-1)
-	for i := 2; i < len(c.Args); i += 2 {
-		if refusal := checkField(c.Args[i]); refusal != "" {
-			cs.refuse(refusal)
-			return
-		}
-		mutations = append(mutations, space.Mutation{Code: space.MutSet, Field: string(c.Args[i]), Arg: fieldValue(c.Args[i+1])})
+	if needsMap(c.Args[2:], 2) {
+		cs.refuse(checkField(nil))
+		return
 	}
 	reply := answerCount
 	if plain {
 		reply = (*connState).answerOK
 	}
-	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagCreate, mutations)), 1, reply)
+	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagCreate, setMutations(c.Args[2:]))), 1, reply)
+}
+
+// setMutations returns the mutations that set each field to the value that follows it.
+func setMutations(pairs [][]byte) []space.Mutation {
+	mutations := make([]space.Mutation, 0, len(pairs)/2)
+	for i := 0; i < len(pairs); i += 2 {
+		mutations = append(mutations, space.Mutation{Code: space.MutSet, Field: string(pairs[i]), Arg: fieldValue(pairs[i+1])})
+	}
+	return mutations
 }
 
 func changeHash(key []byte, flags space.OpFlags, mutations []space.Mutation) space.Op {
@@ -350,13 +355,19 @@ func stageHSetNX(cs *connState, c Command) {
 	cs.addReply(c, cs.do(changeHash(c.Args[1], space.FlagCreate, []space.Mutation{m})), 1, answerCount)
 }
 
-func stageHDel(cs *connState, c Command) {
-	mutations := make([]space.Mutation, 0, len(c.Args)-2)
-	for _, name := range c.Args[2:] {
-		if checkField(name) == "" { // an invalid name cannot be in the hash
+// unsetMutations returns the mutations that remove fields from an entry of fields.
+func unsetMutations(names [][]byte) []space.Mutation {
+	mutations := make([]space.Mutation, 0, len(names))
+	for _, name := range names {
+		if checkField(name) == "" { // an invalid name cannot be in the entry
 			mutations = append(mutations, space.Mutation{Code: space.MutUnset, Field: string(name)})
 		}
 	}
+	return mutations
+}
+
+func stageHDel(cs *connState, c Command) {
+	mutations := unsetMutations(c.Args[2:])
 	if len(mutations) == 0 {
 		cs.stageReadHash(c, probeOf(structure.Map), func([]byte) { cs.out.Int(0) }, func(*structure.Result) { cs.out.Int(0) })
 		return

@@ -19,10 +19,10 @@ func keyActions() map[string]commandAction {
 		"flushall":        {standalone: flushAll},
 		"flushdb":         {standalone: flushDB},
 		"memory|usage":    {stage: stageMemoryUsage},
-		"object|encoding": {stage: stageObject},
-		"object|freq":     {stage: stageObject},
-		"object|idletime": {stage: stageObject},
-		"object|refcount": {stage: stageObject},
+		"object|encoding": {stage: stageObject, unbatched: unbatchedObject},
+		"object|freq":     {stage: stageObject, unbatched: unbatchedObject},
+		"object|idletime": {stage: stageObject, unbatched: unbatchedObject},
+		"object|refcount": {stage: stageObject, unbatched: unbatchedObject},
 		"randomkey":       {standalone: randomKey, onOverlay: randomKey},
 		"rename": {
 			standalone: func(cs *connState, c Command) { cs.rename(c, false) },
@@ -32,7 +32,7 @@ func keyActions() map[string]commandAction {
 			standalone: func(cs *connState, c Command) { cs.rename(c, true) },
 			onOverlay:  func(cs *connState, c Command) { cs.renameWithin(c, true) },
 		},
-		"touch":  {stage: stageExists, unbatched: bulkExists},
+		"touch":  {stage: stageExists, unbatched: unbatchedTouch},
 		"type":   {stage: stageType},
 		"unlink": {stage: stageDel, unbatched: bulkDel},
 	}
@@ -140,11 +140,11 @@ func stageType(cs *connState, c Command) {
 	})
 }
 
-// stageObject answers OBJECT with constants: each kind of entry has one encoding, and access
-// frequency is not tracked.
+// stageObject answers OBJECT. Each kind of entry has one encoding. The use of a key is looked up before its read can change it.
 func stageObject(cs *connState, c Command) {
-	if isWord(c.Args[1], "FREQ") {
-		cs.refuse("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.")
+	n, refusal := cs.objectNumber(c)
+	if refusal != "" {
+		cs.refuse(refusal)
 		return
 	}
 	cs.addReply(c, cs.get(c.Args[2]), 1, func(cs *connState, p *pendingReply) {
@@ -154,12 +154,10 @@ func stageObject(cs *connState, c Command) {
 			cs.fail(err)
 		case !ok:
 			cs.out.Null()
-		case isWord(p.c.Args[1], "IDLETIME"):
-			cs.out.Int(0)
-		case isWord(p.c.Args[1], "REFCOUNT"):
-			cs.out.Int(1)
-		default:
+		case isWord(p.c.Args[1], "ENCODING"):
 			cs.out.BulkString(kindNames[e.Kind].encoding)
+		default:
+			cs.out.Int(n)
 		}
 	})
 }
@@ -426,7 +424,7 @@ func (cs *connState) clearDatabase(db int) error {
 	case err != nil:
 		return err
 	}
-	if def, ok := cs.commands.grid.Router().State().SpaceByID(id); ok && def.MemoryLimit > 0 {
+	if def, ok := cs.commands.grid.Router().State().SpaceByID(id); ok && def.Archives() {
 		return cs.clearByKeys(id)
 	}
 	return cs.clearSpace(id)

@@ -24,7 +24,7 @@ func listActions() map[string]commandAction {
 }
 
 func listPush(form structure.Push) commandAction {
-	return onStructure(func(a *argReader) elementCommand {
+	return addingElements(1, func(a *argReader) elementCommand {
 		push := form
 		push.Values = a.rest
 		return elementCommand{request: &push, reply: replyLen}

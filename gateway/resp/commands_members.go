@@ -14,7 +14,7 @@ import (
 
 func memberActions() map[string]commandAction {
 	return map[string]commandAction{
-		"sadd":        onStructure(parseSAdd),
+		"sadd":        addingElements(1, parseSAdd),
 		"scard":       lengthOf(structure.Set),
 		"sismember":   isMember(false),
 		"smembers":    onStructure(parseSMembers),

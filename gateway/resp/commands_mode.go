@@ -93,7 +93,11 @@ func (cs *connState) readContext(id space.ID, mode space.Distribution) context.C
 // databaseContext is readContext for the selected database.
 func (cs *connState) databaseContext() context.Context {
 	db := cs.session.DB()
-	return cs.readContext(cs.spaces.ids[db], cs.spaces.modes[db])
+	ctx := cs.readContext(cs.spaces.ids[db], cs.spaces.modes[db])
+	if cs.noTouch {
+		return hosting.WithOptions(ctx, hosting.Options{NoTouch: true})
+	}
+	return ctx
 }
 
 // setContext replaces the context of the following requests, and returns the previous one.

@@ -73,6 +73,9 @@ func bulkDel(cs *connState, c Command) bool {
 }
 
 func bulkExists(cs *connState, c Command) bool {
+	if cs.readAroundImpossible(c) {
+		return true
+	}
 	if len(c.Args)-1 <= bulkKeys {
 		return false
 	}
@@ -112,6 +115,9 @@ func unbatchedMSet(cs *connState, c Command) bool {
 // bulkMGet buffers the values, so that a failed read can fail the whole command. Beyond
 // bulkReplyBytes it streams them instead, and an error then replaces each remaining value.
 func bulkMGet(cs *connState, c Command) bool {
+	if cs.readAroundImpossible(c) {
+		return true
+	}
 	keys := c.Args[1:]
 	if len(keys) <= bulkKeys {
 		return false

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -180,7 +181,7 @@ type configSettings struct {
 func (h *Commands) fixedSettings() map[string]string {
 	return map[string]string{
 		"appendonly": "no", "save": "", "databases": strconv.Itoa(Databases),
-		"maxmemory": strconv.FormatUint(h.maxMemory(), 10), "maxmemory-policy": "noeviction", "maxclients": strconv.Itoa(h.maxClients()),
+		"maxclients":      strconv.Itoa(h.maxClients()),
 		"cluster-enabled": h.clusterWord("yes", "no"), "port": strconv.Itoa(h.config.Port),
 		"proto-max-bulk-len": strconv.Itoa(1 << 20), "dir": "", "dbfilename": "",
 		"slaveof": "", "replicaof": "", "requirepass": "", "io-threads": "1",
@@ -207,7 +208,7 @@ func (h *Commands) maxClients() int {
 	return 0
 }
 
-// allSettings returns every setting by name.
+// allSettings returns the settings that do not depend on the connection, by name.
 func (h *Commands) allSettings() map[string]string {
 	all := ignoredSettings()
 	h.setting.mu.Lock()
@@ -221,6 +222,8 @@ func (h *Commands) allSettings() map[string]string {
 
 func configGet(cs *connState, c Command) {
 	all := cs.commands.allSettings()
+	limit, policy := cs.memorySettings()
+	all[limitSetting], all[policySetting] = strconv.FormatUint(limit, 10), policy.String()
 	var names []string
 	for _, pattern := range c.Args[2:] {
 		glob := CompileGlob([]byte(strings.ToLower(string(pattern))))
@@ -246,14 +249,18 @@ func configSet(cs *connState, c Command) {
 	}
 	facts, known := cs.commands.fixedSettings(), ignoredSettings()
 	var changes []func()
+	var memory memoryChange
 	for i := 0; i < len(args); i += 2 {
 		name := strings.ToLower(string(args[i]))
 		change, reason := cs.commands.slowLogChange(name, args[i+1])
 		value, fixed := facts[name]
-		// Test harnesses set maxmemory to 0 so that nothing is evicted, and nothing ever is.
-		noEviction := name == "maxmemory" && string(args[i+1]) == "0"
-		if fixed && value != string(args[i+1]) && !noEviction {
+		ofMemory, wrong := memory.parse(name, string(args[i+1]), cs.commands.grid.Partitions())
+		if reason = cmp.Or(reason, wrong); fixed && value != string(args[i+1]) {
 			reason = "can't set immutable config"
+		}
+		if _, ok := parseEventFlags(string(args[i+1])); !ok && name == eventsSetting {
+			cs.error(textEventLetters)
+			return
 		}
 		switch _, ignored := known[name]; {
 		case reason != "":
@@ -261,10 +268,14 @@ func configSet(cs *connState, c Command) {
 			return
 		case change != nil:
 			changes = append(changes, change)
-		case !ignored && !fixed && name != eventsSetting:
+		case !ignored && !fixed && !ofMemory && name != eventsSetting:
 			cs.error("ERR Unknown option or number of arguments for CONFIG SET - '" + quotable(args[i], refusalQuote) + "'")
 			return
 		}
+	}
+	if refusal := cs.setMemory(memory); refusal != "" {
+		cs.error(refusal)
+		return
 	}
 	for i := 0; i < len(args); i += 2 {
 		if !strings.EqualFold(string(args[i]), eventsSetting) {

@@ -391,7 +391,7 @@ func spaceRead(cs *connState, c Command) {
 		cs.error("ERR a read that waits is never local")
 	case a.key != nil:
 		cs.byKey(space.Op{Code: space.OpRead, Space: def.ID, Key: a.key})
-	case a.wait > 0, def.MemoryLimit > 0: // ReadMatch searches the archive too
+	case a.wait > 0, def.Archives(): // ReadMatch searches the archive too
 		cs.replyBlocking(a.wait, true, func(ctx context.Context) ([]grid.Entry, error) {
 			return cs.commands.grid.ReadMatch(ctx, def.Name, a.filter, grid.ReadOptions{Limit: a.limit, Wait: a.wait, AllowScan: a.allowScan})
 		})

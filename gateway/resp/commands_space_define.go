@@ -50,6 +50,9 @@ func (cs *connState) describe(def *space.Definition) {
 	if def.Together {
 		pairs++
 	}
+	if def.Evict != space.EvictToArchive {
+		pairs += 2
+	}
 	if warning := declared.Warning(def, cs.commands.grid.Partitions()); warning != "" {
 		pairs++
 		defer cs.pair("warning", warning) // last, so that the other fields keep their positions
@@ -94,6 +97,11 @@ func (cs *connState) describe(def *space.Definition) {
 	}
 	if def.Together {
 		cs.number("together", 1)
+	}
+	if def.Evict != space.EvictToArchive {
+		cs.pair("evict", def.Evict.String())
+		cs.out.BulkString("sharedlimit")
+		cs.replyBool(def.SharedLimit, nil)
 	}
 }
 
@@ -148,6 +156,9 @@ func spaceCreate(cs *connState, c Command) {
 	if p.alter.MemoryLimit != nil {
 		p.def.MemoryLimit = *p.alter.MemoryLimit
 	}
+	if p.alter.Evict != nil {
+		p.def.Evict = *p.alter.Evict
+	}
 	if p.alter.MaxSize != nil {
 		p.def.MaxSize = *p.alter.MaxSize
 	}
@@ -187,7 +198,7 @@ func spaceAlter(cs *connState, c Command) {
 // The options of SPACE.CREATE and SPACE.ALTER. INDEX and ORDERED take a name and one or more
 // fields. Only the first field may have the same name as an option, but see isFieldName.
 var (
-	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT", "MAXSIZE", "OFFLINEFOR"}
+	bothWords   = []string{"INDEX", "ORDERED", "FIELD", "CLAIMLEASE", "ATTEMPTS", "DEADLETTER", "MEMORYLIMIT", "EVICT", "MAXSIZE", "OFFLINEFOR"}
 	createWords = append([]string{"SHAPE", "KEY", "LEASE", "SCANLIMIT", "GROUP", "ROUTING", "MODE"}, bothWords...)
 	alterWords  = append([]string{"DROPINDEX", "DROPFIELD", "LEASE"}, bothWords...)
 )
@@ -240,7 +251,7 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 	return ""
 }
 
-// isFieldName reports whether args starts with MODE, MAXSIZE or OFFLINEFOR, or in SPACE.ALTER with LEASE,
+// isFieldName reports whether args starts with MODE, EVICT, MAXSIZE or OFFLINEFOR, or in SPACE.ALTER with LEASE,
 // without a value for that option. Earlier releases accept these words as fields of an index.
 func isFieldName(args [][]byte, words []string) bool {
 	var next []byte
@@ -249,6 +260,10 @@ func isFieldName(args [][]byte, words []string) bool {
 	}
 	if isWord(args[0], "MODE") {
 		_, err := space.ParseDistribution(strings.ToLower(string(next)))
+		return err != nil
+	}
+	if isWord(args[0], "EVICT") {
+		_, err := space.ParseEviction(strings.ToLower(string(next)))
 		return err != nil
 	}
 	_, isNumber := integer(next)
@@ -269,6 +284,12 @@ func (p *definitionParser) option(word, arg string) (refusal string) {
 			return errorText(err)
 		}
 		p.def.Mode = mode
+	case "EVICT":
+		policy, err := space.ParseEviction(strings.ToLower(arg))
+		if err != nil {
+			return errorText(err)
+		}
+		p.alter.Evict = &policy
 	case "KEY":
 		p.def.Key = arg
 	case "GROUP":

@@ -6,7 +6,7 @@ const (
 	filterSyntax = "[MATCH object] [WHERE condition [ARGS array]]"
 	ifSyntax     = "[VERSION v] [IF condition [ARGS array]]"
 	// termsSyntax lists the space options that can also be changed after creation.
-	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]\n[MAXSIZE bytes] [OFFLINEFOR ms]"
+	termsSyntax = "[INDEX name field ...] [ORDERED name field ...] [FIELD path type]\n[CLAIMLEASE ms] [ATTEMPTS n] [DEADLETTER space] [MEMORYLIMIT bytes]\n[EVICT policy] [MAXSIZE bytes] [OFFLINEFOR ms]"
 )
 
 // spaceSyntax holds the syntax of each SPACE command, as shown in errors, COMMAND DOCS and

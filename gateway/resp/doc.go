@@ -44,14 +44,15 @@
 //   - A script is a transaction. It may use any keys, and has limits on steps and memory.
 //   - A watched key that was absent and is absent again counts as unchanged. A key that was written
 //     counts as changed, even if its value is the same.
-//   - Keys and field names are 1 to 1024 bytes long, and a value is at most 1 MiB.
+//   - Keys are 1 to 1024 bytes long, and a value is at most 1 MiB.
 //   - INCR treats an empty string as 0. Floating-point increments use 64 bits.
 //   - TTLs run on the partition's clock, so setting the system clock of a running member does not
 //     move any expiry. PEXPIRETIME is accurate to a few milliseconds.
 //   - In a space with a memory limit (SPACE.CREATE … MEMORYLIMIT), keys that were not used recently
 //     are evicted to disk and are never lost. Keys with an expiry always stay in memory. If they
-//     fill the limit, writes fail with OOM until some of them expire.
-//   - OBJECT ENCODING and similar commands return constants. INFO reports cached key counts for
+//     fill the limit, writes fail with OOM until some of them expire. Keys are deleted only
+//     under an eviction policy (EVICT, or CONFIG SET maxmemory-policy).
+//   - OBJECT ENCODING and REFCOUNT return constants. INFO reports cached key counts for
 //     each database. Its count of expiring keys is an estimate if the database has more than 10,000
 //     keys.
 //   - INFO and CLUSTER NODES describe a grid of several members as a cluster, and a single member

@@ -143,6 +143,9 @@ func eventsOf(c *space.Change) iter.Seq[keyEvent] {
 		case c.Cause == space.Expired:
 			yield(keyEvent{"expired", 'x'})
 			return
+		case c.Cause == space.Evicted:
+			yield(keyEvent{"evicted", 'e'})
+			return
 		case c.Op == space.Written && !yield(keyEvent{"new", 'n'}):
 			return
 		}
@@ -186,8 +189,9 @@ func (cs *connState) labelsWrites() bool {
 	return cs.labels.events || cs.tracking != nil && cs.tracking.noLoop
 }
 
-// beginCommand says which command the following writes belong to.
+// beginCommand says which command the following operations belong to.
 func (cs *connState) beginCommand(spec *Spec, c Command) {
+	cs.inRead = spec.Flags&ReadOnly != 0
 	if cs.labels.name = ""; cs.labelsWrites() {
 		cs.labels.name, cs.labels.command = spec.Name, c
 	}
