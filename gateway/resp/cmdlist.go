@@ -40,7 +40,7 @@ func connectionCommands() []Spec {
 			{"client|kill", -3, adminPlain, noKeys, Connection, "2.4.0", "Ends connections.", nil},
 			{"client|list", -2, adminPlain, noKeys, Connection, "2.4.0", "Describes the open connections.", nil},
 			{"client|no-evict", 3, adminPlain, noKeys, Connection, "7.0.0", "Accepted for compatibility: connections are not evicted.", nil},
-			{"client|no-touch", 3, anytimePlain, noKeys, Connection, "7.2.0", "Accepted for compatibility: reads do not touch entries.", nil},
+			{"client|no-touch", 3, anytimePlain, noKeys, Connection, "7.2.0", "Keeps the reads of this connection from counting as uses for eviction.", nil},
 			{"client|pause", -3, adminPlain, noKeys, Connection, "3.0.0", "Holds commands back for a while.", nil},
 			{"client|reply", 3, anytimePlain, noKeys, Connection, "3.2.0", "Turns replies on or off.", nil},
 			{"client|setinfo", 4, anytimePlain, noKeys, Connection, "7.2.0", "Says which library the client uses.", nil},

@@ -26,7 +26,7 @@ func connectionActions() map[string]commandAction {
 		"client|kill":         {local: clientKill},
 		"client|list":         {local: clientList},
 		"client|no-evict":     {local: onOff},
-		"client|no-touch":     {local: onOff},
+		"client|no-touch":     {local: clientNoTouch},
 		"client|pause":        {local: noPause},
 		"client|reply":        {local: clientReply},
 		"client|setinfo":      {local: clientSetInfo},
@@ -177,7 +177,7 @@ func reset(cs *connState, _ Command) {
 	cs.endSubscriptions()
 	cs.endTracking()
 	cs.session.pushes.drain(cs.out) // while the client still expects pushes
-	cs.session.Queue, cs.watched, cs.readOnly = nil, nil, false
+	cs.session.Queue, cs.watched, cs.readOnly, cs.noTouch = nil, nil, false, false
 	cs.session.Select(0)
 	cs.session.SetProto(2)
 	cs.session.Describe(func(x *Client) { x.Name = "" })

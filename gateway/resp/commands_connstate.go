@@ -430,7 +430,7 @@ func (cs *connState) replyBool(done bool, err error) {
 
 // get stages a read of a key in the selected database and returns its index in the batch.
 func (cs *connState) get(key []byte) int {
-	if err := checkKey(key); err != nil {
+	if err := cs.checkKeyOf(key); err != nil {
 		return cs.decline(err)
 	}
 	id, err := cs.spaceOf(cs.session.DB())
@@ -444,7 +444,7 @@ func (cs *connState) get(key []byte) int {
 // do stages an operation on a key in the selected database and returns its index in the batch. It
 // creates the database if the operation needs it.
 func (cs *connState) do(op space.Op) int {
-	if err := checkKey(op.Key); err != nil {
+	if err := cs.checkKeyOf(op.Key); err != nil {
 		return cs.decline(err)
 	}
 	id, err := cs.makeSpace(op)

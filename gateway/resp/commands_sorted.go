@@ -13,7 +13,7 @@ import (
 
 func sortedSetActions() map[string]commandAction {
 	return map[string]commandAction{
-		"zadd":             onStructure(func(a *argReader) elementCommand { return parseZAdd(a, false) }),
+		"zadd":             addingElements(2, func(a *argReader) elementCommand { return parseZAdd(a, false) }),
 		"zcard":            lengthOf(structure.SortedSet),
 		"zcount":           countRange(structure.ByScore),
 		"zincrby":          onStructure(func(a *argReader) elementCommand { return parseZAdd(a, true) }),
