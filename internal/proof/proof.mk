@@ -191,6 +191,7 @@ include internal/proof/addresses.mk
 include internal/proof/autoscale.mk
 include internal/proof/backups.mk
 include internal/proof/connectors.mk
+include internal/proof/eviction.mk
 include internal/proof/fencing.mk
 include internal/proof/libraries.mk
 include internal/proof/limits.mk
