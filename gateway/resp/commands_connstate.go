@@ -67,7 +67,9 @@ type connState struct {
 	popBacklog bool
 	// readOnly is set by READONLY: reads by key from a replicated space may be stale.
 	readOnly bool
-	watched  []watchedKey
+	// noTouch is set by CLIENT NO-TOUCH, and inRead says that the running command is read-only.
+	noTouch, inRead bool
+	watched         []watchedKey
 	// declined is non-nil while a transaction is being staged or is running on an overlay.
 	declined *declinedOps
 	// holdReplies defers every reply, including errors.
@@ -446,7 +448,7 @@ func (cs *connState) replyBool(done bool, err error) {
 
 // get stages a read of a key in the selected database and returns its index in the batch.
 func (cs *connState) get(key []byte) int {
-	if err := checkKey(key); err != nil {
+	if err := cs.checkKeyOf(key); err != nil {
 		return cs.decline(err)
 	}
 	id, err := cs.spaceOf(cs.session.DB())
@@ -460,7 +462,7 @@ func (cs *connState) get(key []byte) int {
 // do stages an operation on a key in the selected database and returns its index in the batch. It
 // creates the database if the operation needs it.
 func (cs *connState) do(op space.Op) int {
-	if err := checkKey(op.Key); err != nil {
+	if err := cs.checkKeyOf(op.Key); err != nil {
 		return cs.decline(err)
 	}
 	id, err := cs.makeSpace(op)
