@@ -377,7 +377,7 @@ func (cs *connState) run(o opBatch) {
 func (cs *connState) addReply(c Command, at, n int, reply func(*connState, *pendingReply)) {
 	cs.pending = append(cs.pending, pendingReply{})
 	p := &cs.pending[len(cs.pending)-1]
-	p.reply, p.at, p.n, p.c, p.ref, p.reads = reply, at, n, c, cs.counts.deferred(), cs.lookups.reading
+	p.reply, p.at, p.n, p.c, p.ref, p.reads = reply, at, n, c, cs.counts.deferred(), cs.inRead
 }
 
 // refuse writes an error reply, or queues it after the pending replies to keep the order.

@@ -17,7 +17,6 @@ var differences = []struct{ page, commands string }{
 	{"cannot be queued by", "MULTI; FLUSHDB"},
 	{"A watched key that was absent and is absent again", "WATCH a; SET a 1; DEL a; MULTI; EXEC"},
 	{"A key has 1 to 1024 bytes", `SET "" 1`},
-	{"so has the name of a field", `HSET a "" 1`},
 	{"A value has at most 1 MiB", "SETRANGE a 2000000 x"},
 	{"`INCR` takes an empty string for 0", `SET a ""; INCR a`},
 	{"Sums of floats have the range of a 64-bit float", "INCRBYFLOAT a 1e400"},

@@ -16,8 +16,6 @@ func (n *lookupCounts) add(more lookupCounts) {
 type lookupCounter struct {
 	lookupCounts
 
-	// reading says that the command that is being staged only reads.
-	reading bool
 	// next and end delimit the operations of the current reply that are still to be counted.
 	next, end int
 }

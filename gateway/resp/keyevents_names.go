@@ -194,7 +194,6 @@ func (cs *connState) labelsWrites() bool {
 // beginCommand says which command the following operations belong to.
 func (cs *connState) beginCommand(spec *Spec, c Command) {
 	cs.inRead = spec.Flags&ReadOnly != 0
-	cs.lookups.reading = cs.inRead
 	if cs.labels.name = ""; cs.labelsWrites() {
 		cs.labels.name, cs.labels.command = spec.Name, c
 	}

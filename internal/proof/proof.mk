@@ -44,6 +44,8 @@ security-clients: ## Redis clients of four languages, a browser and Go log in ov
 redis-diff: ## compare random commands with redis-server, and print the known differences
 	$(GO) test ./gateway/resp -count=1 -timeout 0 -run '^Test(Structures)?AgainstRedis$$' -redis.seeds=300
 	$(GO) test ./gateway/resp -count=1 -run 'ScriptsAgainstRedis$$' -redis.seeds=1000
+	$(GO) test ./gateway/resp -count=1 -run '^Test(Geo|HyperLogLog|Floats)AgainstRedis$$' -redis.seeds=100
+	$(GO) test ./gateway/resp -count=1 -run '^Test(BlockedClients|Sentinel|Monitor|ClientReply|KeyspaceStatistics)AgainstRedis$$'
 	$(GO) test ./gateway/resp -count=1 -run '^TestDifferencesFromRedis$$' -v
 
 bugs: ## apply each seeded bug and check that a test catches it
@@ -192,6 +194,7 @@ include internal/proof/autoscale.mk
 include internal/proof/backups.mk
 include internal/proof/connectors.mk
 include internal/proof/eviction.mk
+include internal/proof/redisdata.mk
 include internal/proof/fencing.mk
 include internal/proof/libraries.mk
 include internal/proof/limits.mk
