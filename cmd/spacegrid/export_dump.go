@@ -21,9 +21,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
-// librarySpace has the libraries of the Redis port's functions, once one has been loaded.
-const librarySpace = "spacegrid.functions"
-
 // exportAsDump writes the Redis databases to a file that Redis loads. A space can have the name of such a file. Unless
 // the format is explicit, that space is meant, and handled is false.
 func (a *app) exportAsDump(c *cobra.Command, path string, explicit bool) (handled bool, err error) {
@@ -42,7 +39,7 @@ func (a *app) exportAsDump(c *cobra.Command, path string, explicit bool) (handle
 	if err := a.mayReadDatabases(ctx); err != nil {
 		return true, err
 	}
-	if _, err := g.Describe(ctx, librarySpace); err == nil {
+	if _, err := g.Describe(ctx, access.FunctionSpace); err == nil {
 		a.Notef("warning: the dump has no function libraries: FUNCTION LIST WITHCODE returns them")
 	}
 	write := func(out io.Writer) error {

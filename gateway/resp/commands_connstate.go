@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -561,7 +562,7 @@ func (cs *connState) spaceOf(db int) (space.ID, error) {
 		return 0, err
 	}
 	cs.spaces.ids[db], cs.spaces.modes[db] = def.ID, def.Mode
-	cs.spaces.hashLimits[db] = hashLimit(&def, state.Level)
+	cs.spaces.hashLimits[db] = redisdata.HashLimit(&def, state.Level)
 	return def.ID, nil
 }
 
@@ -595,7 +596,7 @@ func (cs *connState) createSpace(db int) (space.ID, error) {
 	level := cs.commands.grid.Router().State().Level
 	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures})
 	if err == nil {
-		cs.spaces.ids[db], cs.spaces.hashLimits[db] = def.ID, hashLimit(&def, level)
+		cs.spaces.ids[db], cs.spaces.hashLimits[db] = def.ID, redisdata.HashLimit(&def, level)
 	}
 	return def.ID, err
 }

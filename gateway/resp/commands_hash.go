@@ -3,12 +3,11 @@ package resp
 import (
 	"errors"
 	"math"
-	"math/rand/v2"
 	"strconv"
-	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -45,26 +44,7 @@ const (
 )
 
 // fieldValue encodes b as the value of a field.
-func fieldValue(b []byte) []byte { return appendFieldValue(make([]byte, 0, len(b)+5), b) }
-
-func appendFieldValue(dst, b []byte) []byte {
-	if utf8.Valid(b) {
-		return msgp.AppendString(dst, b)
-	}
-	return msgp.AppendBytes(dst, b)
-}
-
-// hashLimit returns the size beyond which a hash in a space becomes a map, or 0 if it cannot. Queries do not see the
-// fields of a map, so a space that they may use converts only a hash that it could not hold otherwise.
-func hashLimit(def *space.Definition, level space.Level) uint16 {
-	switch {
-	case level < space.LevelStructures || def.CheckStructures() != nil:
-		return 0
-	case def.LargeHashes && len(def.Indexes) == 0 && len(def.Fields) == 0:
-		return structure.SmallHash
-	}
-	return structure.WhenTooLarge
-}
+func fieldValue(b []byte) []byte { return rdb.AppendField(make([]byte, 0, len(b)+5), b) }
 
 // checkField returns the error reply for an invalid field name, or "" for a valid one.
 func checkField(name []byte) (refusal string) {
@@ -140,7 +120,7 @@ func (cs *connState) text(value []byte) {
 		cs.out.Bulk(s)
 		return
 	}
-	cs.out.Bulk(appendText(nil, value))
+	cs.out.Bulk(rdb.AppendFieldText(nil, value))
 }
 
 func stageHExists(cs *connState, c Command) {
@@ -148,7 +128,7 @@ func stageHExists(cs *connState, c Command) {
 }
 
 func stageHStrLen(cs *connState, c Command) {
-	cs.stageReadFields(c, false, func(cs *connState, value []byte) { cs.out.Int(int64(len(appendText(nil, value)))) })
+	cs.stageReadFields(c, false, func(cs *connState, value []byte) { cs.out.Int(int64(len(rdb.AppendFieldText(nil, value)))) })
 }
 
 // fieldCount returns the number of fields; a nil map has none.
@@ -420,7 +400,7 @@ func stageHIncrBy(cs *connState, c Command) {
 		if !ok {
 			return
 		}
-		if n, err := strconv.ParseInt(string(appendText(nil, value)), 10, 64); err == nil {
+		if n, err := strconv.ParseInt(string(rdb.AppendFieldText(nil, value)), 10, 64); err == nil {
 			cs.out.Int(n)
 		} else {
 			cs.text(value) // a decimal beyond 64 bits

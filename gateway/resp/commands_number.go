@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -51,42 +50,6 @@ func isWord(arg []byte, word string) bool {
 		}
 	}
 	return true
-}
-
-// appendText appends a value of a field as Redis clients see it: strings and
-// bytes as they are, numbers in digits, other values as JSON.
-func appendText(dst, value []byte) []byte {
-	switch msgp.KindOf(value) {
-	case msgp.String:
-		s, _, err := msgp.ReadString(value)
-		if err == nil {
-			return append(dst, s...)
-		}
-	case msgp.Bytes:
-		p, _, err := msgp.ReadBytes(value)
-		if err == nil {
-			return append(dst, p...)
-		}
-	case msgp.Int:
-		if n, _, err := msgp.ReadInt(value); err == nil {
-			return strconv.AppendInt(dst, n, 10)
-		}
-		if n, _, err := msgp.ReadUint(value); err == nil {
-			return strconv.AppendUint(dst, n, 10)
-		}
-	case msgp.Float:
-		if f, _, err := msgp.ReadFloat(value); err == nil {
-			return strconv.AppendFloat(dst, f, 'f', -1, 64)
-		}
-	case msgp.Ext:
-		if t, _, err := msgp.ReadTime(value); err == nil {
-			return t.AppendFormat(dst, time.RFC3339Nano)
-		}
-	}
-	if text, err := msgp.AppendJSON(dst, value); err == nil {
-		return text
-	}
-	return dst
 }
 
 // floatAddition returns the mutation of INCRBYFLOAT, or of HINCRBYFLOAT if it has a field. f is the value of text. From

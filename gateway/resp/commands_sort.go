@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -216,6 +217,6 @@ func (cs *connState) byPattern(pattern, item []byte) ([]byte, error) {
 	case err != nil || r.Numbers[0] < 0:
 		return nil, err
 	default:
-		return appendText([]byte{}, r.Elements[0].Value), nil
+		return rdb.AppendFieldText([]byte{}, r.Elements[0].Value), nil
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -178,7 +179,7 @@ func parseXAdd(a *argReader) elementCommand {
 	const headerBytes = 5
 	add.Value = msgp.AppendArrayHeader(make([]byte, 0, Command{a.rest}.Size()+headerBytes*(len(a.rest)+1)), len(a.rest))
 	for _, arg := range a.rest {
-		add.Value = appendFieldValue(add.Value, arg)
+		add.Value = rdb.AppendField(add.Value, arg)
 	}
 	return elementCommand{request: add, refusals: xaddRefusals, reply: func(cs *connState, r *structure.Result) {
 		if len(r.Elements) == 0 {

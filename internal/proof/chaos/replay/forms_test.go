@@ -29,6 +29,8 @@ var scripts = map[string]string{
 	"lengths": `return {redis.call('strlen', KEYS[1]), redis.call('strlen', KEYS[2])}`,
 	"move": `local moved, left = redis.call('move', KEYS[1], 9), redis.call('exists', KEYS[1])
 		redis.call('select', 9) return {moved, left, redis.call('move', KEYS[1], ARGV[1])}`,
+	"dump": `local payload = redis.call('dump', KEYS[1])
+		return payload and redis.call('restore', KEYS[2], 0, payload, 'replace')`,
 	"scan": `local cursor, keys = '0', {}
 		repeat
 			local page = redis.call('scan', cursor, 'count', 100)
@@ -51,6 +53,7 @@ func library() string {
 var withoutForm = []struct{ names, reason string }{
 	{"multi exec discard watch unwatch select hello auth wait script|load function|load", "clients send it around the drawn commands"},
 	{"move scan", "a script calls it, because it needs a second database or a cursor"},
+	{"dump restore restore-asking", "a script calls DUMP and RESTORE, because the bytes of a payload differ between servers"},
 	{"flushall", "it would clear the other databases of the run"},
 	{"object memory", "its reply is documented to be fixed or an estimate"},
 	{"script|exists script|flush script|kill", "it is documented to depend on the member"},
