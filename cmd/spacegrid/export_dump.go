@@ -133,7 +133,7 @@ func (x *dumpExporter) database(ctx context.Context, number int, def *space.Defi
 		}
 		return err
 	}
-	for page, err := range x.s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: def.MemoryLimit > 0}) {
+	for page, err := range x.s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: def.Archives()}) {
 		if err == nil {
 			err = x.s.Expand(ctx, def.ID, page, entry, elements)
 		}

@@ -32,8 +32,8 @@ const (
 	killsWanted   = 5
 	// shortReads is the most reads of one kind that the short form waits for.
 	shortReads = 50
-	// readsTime bounds the time for all reads.
-	readsTime = 150 * time.Second
+	// readsTime bounds the time for all reads. A grid that resizes needs about three minutes on two cores.
+	readsTime = 6 * time.Minute
 	// failurePause follows a read that got no answer.
 	failurePause = 20 * time.Millisecond
 )
