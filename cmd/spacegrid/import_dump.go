@@ -245,7 +245,7 @@ func (im *dumpImporter) write(ctx context.Context) error {
 	if err := im.createSpaces(ctx); err != nil {
 		return fmt.Errorf("%w; no key is written", err)
 	}
-	w := dumpWriter{g: im.g, batch: im.g.NewBatch(), timeout: im.a.Flags.Timeout, written: &im.counts.Keys}
+	w := dumpWriter{g: im.g, batch: im.g.NewBatch(), timeout: im.a.Flags.Timeout, written: &im.counts.Keys, unfinished: map[*rdb.Record]space.ID{}}
 	err := im.pass(ctx, "keys", &im.counts.Keys, func(p *progress, n int, r *rdb.Record) error {
 		switch {
 		case r.Type != rdb.Key, im.leftOutLate[n]:
@@ -264,8 +264,10 @@ func (im *dumpImporter) write(ctx context.Context) error {
 		return nil
 	}, func() error { return w.flush(ctx) })
 	if err != nil {
-		return fmt.Errorf("%w; %d keys were written, and those in progress may be missing or incomplete: "+
-			"fix the cause and import the dump again, which replaces them", err, im.counts.Keys)
+		for _, note := range w.removeUnfinished(ctx) {
+			im.a.Notef("%s", note)
+		}
+		return fmt.Errorf("%w; the import has stopped after %d keys: fix the cause and import the dump again, which replaces them", err, im.counts.Keys)
 	}
 	return nil
 }

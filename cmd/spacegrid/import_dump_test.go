@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
@@ -108,13 +109,14 @@ func TestDumpWithKeysThatAreLeftOut(t *testing.T) {
 	})
 }
 
-// A large key that disappears between two of its steps does not count as written.
+// A large key that disappears between two of its steps does not count as written, and its rest is deleted.
 func TestDumpKeyThatIsRemovedMidway(t *testing.T) {
 	t.Parallel()
 	x, written := newTrip(t), 0
 	def, err := x.g.Describe(t.Context(), grid.DefaultSpace)
 	x.must(err)
 	w, record := dumpWriter{g: x.g, batch: x.g.NewBatch(), timeout: scriptPatience, written: &written}, &rdb.Record{Name: []byte("k")}
+	w.unfinished = map[*rdb.Record]space.ID{}
 	op := structop.Op(record.Name, &structure.Push{Values: [][]byte{{1}}})
 	op.Space = def.ID
 	x.must(errors.Join(w.add(t.Context(), dumpStep{Step: redisdata.Step{Op: op, First: true}, record: record}), w.flush(t.Context())))
@@ -122,6 +124,10 @@ func TestDumpKeyThatIsRemovedMidway(t *testing.T) {
 	x.must(w.add(t.Context(), dumpStep{Step: redisdata.Step{Op: op, Last: true}, record: record}))
 	if err := w.flush(t.Context()); !errors.Is(err, errRemovedMidway) || written != 0 {
 		t.Errorf("%d keys are written, and the error is %v", written, err)
+	}
+	notes := w.removeUnfinished(t.Context())
+	if n := x.redis.Exists(t.Context(), "k").Val(); n != 0 || len(notes) != 1 || !strings.Contains(notes[0], `left out: key "k"`) {
+		t.Errorf("%d keys are left, and the notes are %q", n, notes)
 	}
 }
 
@@ -192,7 +198,7 @@ func TestDumpInASecuredGrid(t *testing.T) {
 	in, out := from.Save(), filepath.Join(dir, "out.rdb")
 	x.ends(4, "", reader("import", in), `create space "db1".*no key is written`)
 	x.ends(0, "", owner("import", in))
-	x.ends(4, "", reader("import", in), `key "key:\d+" of database 0: .*0 keys were written`)
+	x.ends(4, "", reader("import", in), `key "key:\d+" of database 0: .*stopped after 0 keys`)
 	x.ends(4, "", stranger("export", out), "may not read all of db1")
 	x.ends(4, "", as("joe", "read:default:key:1*", "read:db*")("export", out), "may not read all of default")
 	_, err = admin("export", out)

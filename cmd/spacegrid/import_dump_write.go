@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -17,7 +18,7 @@ import (
 // dumpBatchBytes is how much a batch writes at most, apart from its last step. It bounds the importer's memory.
 const dumpBatchBytes = 4 << 20
 
-var errRemovedMidway = errors.New("it was deleted or evicted while it was being written, and now has only its later elements")
+var errRemovedMidway = errors.New("it was deleted or evicted while it was being written")
 
 // dumpStep is a step of a key of the dump.
 type dumpStep struct {
@@ -34,6 +35,8 @@ type dumpWriter struct {
 	steps        []dumpStep
 	size, weight int
 	written      *int // keys
+	// unfinished has the keys of several steps that have been sent in part, each with its space.
+	unfinished map[*rdb.Record]space.ID
 }
 
 func (w *dumpWriter) add(ctx context.Context, s dumpStep) error {
@@ -54,7 +57,9 @@ func (w *dumpWriter) flush(ctx context.Context) (failed error) {
 		if s.Op.Lease = leaseUntil(s.record, now); s.Adds() {
 			w.batch.Do(space.Op{Code: space.OpTake, Space: s.Op.Space, Key: s.Op.Key})
 		}
-		s.at = w.batch.Do(s.Op)
+		if s.at = w.batch.Do(s.Op); s.First && !s.Last {
+			w.unfinished[s.record] = s.Op.Space
+		}
 	}
 	if err := w.g.Run(ctx, w.batch); err != nil {
 		return err
@@ -69,12 +74,35 @@ func (w *dumpWriter) flush(ctx context.Context) (failed error) {
 			}
 		case s.Last && s.record != broken:
 			*w.written++
+			delete(w.unfinished, s.record)
 		}
 	}
 	clear(w.steps)
 	w.batch.Reset()
 	w.steps, w.size, w.weight = w.steps[:0], 0, 0
 	return failed
+}
+
+// removeUnfinished deletes the keys that a failed import has written in part, and says what became of each. It goes on
+// after an interrupt, for the time of one request.
+func (w *dumpWriter) removeUnfinished(ctx context.Context) (notes []string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.timeout)
+	defer cancel()
+	for r, id := range w.unfinished {
+		b := w.g.NewBatch()
+		at := b.Do(space.Op{Code: space.OpTake, Space: id, Key: r.Name})
+		err := w.g.Run(ctx, b)
+		if err == nil {
+			_, err = b.Result(at)
+		}
+		if err != nil && !errors.Is(err, space.ErrNotFound) {
+			notes = append(notes, fmt.Sprintf("warning: %s may be incomplete, and could not be deleted: %v", describeKey(r), err))
+		} else {
+			notes = append(notes, "left out: "+describeKey(r)+": it was written only in part, and is deleted")
+		}
+	}
+	slices.Sort(notes)
+	return notes
 }
 
 func (w *dumpWriter) outcome(s *dumpStep) error {

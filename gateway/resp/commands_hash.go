@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"math"
+	"math/rand/v2"
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"

@@ -158,6 +158,7 @@ func TestDatabasesShareMaxMemory(t *testing.T) {
 		if stays, late, soon := p.each("EXISTS stays%d", 0, 40, "1"), p.each("EXISTS late%d", 0, 40, "1"), p.each("EXISTS soon%d", 0, 80, "1"); stays+late != 80 || soon > 30 {
 			t.Errorf("%d, %d and %d keys are left", stays, late, soon)
 		}
+		p.expect("SPACE.CREATE db12 MODE eventual", `[^-].*`) // it has no limit, and does not stand in the way
 		p.expect("CONFIG SET maxmemory 0;CONFIG GET maxmemory", `\+OK;\["maxmemory" "0"\]`)
 		p.store("more", 0, 2*cacheKeys, " EX 10")
 		time.Sleep(time.Second)

@@ -34,6 +34,21 @@ func masterOf(p *portClient) int {
 	return n - 1
 }
 
+// A member tells its subscribers of a new master although no client has asked it for one.
+func TestUnaskedSentinelAnnounces(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		time.Sleep(30 * time.Second) // the leaders spread out
+		old := masterOf(portOf(t, c.Member(0))())
+		listener := portOf(t, c.Member((old+1)%3))()
+		listener.ask("SUBSCRIBE +switch-master")
+		c.Isolate(old)
+		accesstest.Must(t, listener.SetReadDeadline(time.Now().Add(time.Minute)))
+		if got, err := showReply(listener.r); !strings.Contains(got, "mymaster "+c.Name(old)) {
+			t.Errorf("the subscriber got %s, %v", got, err)
+		}
+	}, withRedisAddress)
+}
+
 // All members name the same master. When it is cut off, it names none, and the others tell their subscribers of the
 // next one. That holds with one group, with several, and on members that have no replica of the master's group.
 func TestSentinelsAgreeAndFailOver(t *testing.T) {

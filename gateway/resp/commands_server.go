@@ -192,7 +192,8 @@ func ignoredSettings() map[string]string {
 		"lazyfree-lazy-user-flush": "no", "lazyfree-lazy-expire": "no", "lazyfree-lazy-eviction": "no", "lazyfree-lazy-server-del": "no",
 		"hash-max-listpack-entries": "128", "hash-max-listpack-value": "64", "hash-max-ziplist-entries": "128", "hash-max-ziplist-value": "64",
 		"list-max-listpack-size": "-2", "set-max-intset-entries": "512", "zset-max-listpack-entries": "128", "zset-max-listpack-value": "64",
-		"maxmemory-samples": "5", "activedefrag": "no", "hz": "10", "loglevel": "notice", "client-output-buffer-limit": "",
+		"maxmemory-samples": "5", "lfu-log-factor": "10", "lfu-decay-time": "1",
+		"activedefrag": "no", "hz": "10", "loglevel": "notice", "client-output-buffer-limit": "",
 		"repl-diskless-sync": "no", "stream-node-max-entries": "100", "min-replicas-to-write": "0", "rdbcompression": "yes",
 	}
 }

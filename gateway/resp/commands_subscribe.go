@@ -103,6 +103,9 @@ func (cs *connState) subscribe(topics []pubsub.Topic) (added []bool, err error) 
 			return nil, err
 		}
 	}
+	if slices.Contains(topics, pubsub.Topic{Name: pubsub.SwitchMasterChannel}) {
+		h.masters.current(cs.ctx) // a change is noticed only against a master that this member has seen
+	}
 	if t := topics[0]; t.Kind == pubsub.Shard && !s.plainShard && !cs.leadsSlotOf(t.Name) {
 		s.plainShard = true
 		h.plainShardClients.Add(1)

@@ -21,7 +21,7 @@ const (
 // both. A database that is created later inherits them. From space.LevelEviction on.
 //
 // A database that archives keeps doing so unless the command brings a policy that deletes. One that has a limit of its
-// own keeps it unless the command brings a limit.
+// own keeps it unless the command brings a limit. Replicated and eventual databases have neither, and are skipped.
 type SetDatabaseMemory struct {
 	Limit *int64 // nil leaves it as it is; 0: none
 	Evict *space.Eviction
@@ -45,7 +45,7 @@ func (c *SetDatabaseMemory) apply(d *draft) Reply {
 	spaces, found := slices.Clone(d.Spaces), false
 	for i := range spaces {
 		def := &spaces[i]
-		if !isDatabase(def.Name) && !def.SharedLimit {
+		if !isDatabase(def.Name) && !def.SharedLimit || def.Mode != space.Partitioned {
 			continue
 		}
 		found = true

@@ -183,6 +183,8 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "takes its keys from other fields than the table"
 	case old.Together:
 		problem = "keeps its keys together"
+	case old.SharedLimit && old.MemoryLimit > 0 && (!old.Evict.Deletes() || !def.Source.OnMiss):
+		problem = "is a Redis database under maxmemory; use another space, or load: on-miss with a policy that evicts"
 	case old.MemoryLimit > 0 && (!old.Evict.Deletes() || !def.Source.OnMiss):
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
 	case old.Mode == space.Eventual:

@@ -51,10 +51,13 @@ func (db *Database) Convert(key []byte, v rdb.Value, do func(Step) error) error 
 		return ErrEmpty
 	case v.Kind == structure.Map && !c.begun:
 		fields := structure.AppendFields(nil, c.chunk)
+		if len(fields) > space.MaxValueBytes {
+			break
+		}
 		if !msgp.IsCanonical(fields) {
 			return fmt.Errorf("%w: a hash has a field twice", rdb.ErrDamaged)
 		}
-		if limit := int(HashLimit(&db.Def, db.Level)); len(fields) <= space.MaxValueBytes && (limit == 0 || !structure.Outgrown(fields, limit)) {
+		if limit := int(HashLimit(&db.Def, db.Level)); limit == 0 || !structure.Outgrown(fields, limit) {
 			return c.write(space.KindFields, fields)
 		}
 	}

@@ -26,6 +26,7 @@ func TestConvert(t *testing.T) {
 		{usual, structure.Map, structure.SmallHash + 1, 1, "remove 513"},
 		{queried, structure.Map, structure.SmallHash + 1, 1, "entry"},
 		{queried, structure.Map, 3, 600_000, "remove 2 1"},
+		{usual, structure.Map, 2, 700_000, "remove 2"},
 		{usual, structure.List, 2*chunkElements + 1, 0, "remove 16384 16384 1"},
 		{usual, structure.Set, 0, 0, ErrEmpty.Error()},
 		{old, structure.Map, 5000, 1, "entry"},
