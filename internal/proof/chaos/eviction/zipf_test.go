@@ -107,7 +107,9 @@ type tally struct {
 	took          time.Duration
 }
 
-func (x *tally) add(y tally) { x.reads, x.writes, x.took = x.reads+y.reads, x.writes+y.writes, x.took+y.took }
+func (x *tally) add(y tally) {
+	x.reads, x.writes, x.took = x.reads+y.reads, x.writes+y.writes, x.took+y.took
+}
 
 func (x *tally) hitRate() float64 { return 100 - 100*float64(x.writes)/float64(x.reads) }
 
