@@ -128,7 +128,7 @@ func (x *dumpExporter) database(ctx context.Context, number int, def *space.Defi
 		warned := x.w.RedisOnly()
 		err := x.w.Add(page...)
 		if x.w.RedisOnly() && !warned {
-			x.progress.note("warning: the stream %q of database %d has a field of %d bytes, which Redis 7 reads and Valkey 9 does not: "+
+			x.progress.notef("warning: the stream %q of database %d has a field of %d bytes, which Redis 7 reads and Valkey 9 does not: "+
 				"Valkey loads the dump, but stops when that stream is read", e.Key, number, rdb.RedisOnlyBytes)
 		}
 		return err

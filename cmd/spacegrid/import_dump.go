@@ -166,10 +166,10 @@ func (im *dumpImporter) check(ctx context.Context) error {
 		case rdb.Library:
 			im.counts.LibrariesLeftOut++
 			header, _, _ := bytes.Cut(r.Name, []byte("\n"))
-			p.note("left out: the function library %.80q: load it with FUNCTION LOAD", header)
+			p.notef("left out: the function library %.80q: load it with FUNCTION LOAD", header)
 			return nil
 		case rdb.ModuleData:
-			p.note("warning: the dump has data of the module type %s that belongs to no key, which is not imported", r.Name)
+			p.notef("warning: the dump has data of the module type %s that belongs to no key, which is not imported", r.Name)
 			return nil
 		}
 		checked++
@@ -189,7 +189,7 @@ func (im *dumpImporter) check(ctx context.Context) error {
 			if im.counts.LeftOut++; begun {
 				im.leftOutLate[n] = true
 			}
-			p.note("left out: %s: %v", describeKey(r), err)
+			p.notef("left out: %s: %v", describeKey(r), err)
 			return nil
 		}
 		return err

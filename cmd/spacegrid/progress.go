@@ -61,11 +61,11 @@ func (p *progress) at(rows int) {
 // end reports the sum.
 func (p *progress) end(rows int) {
 	s := p.seconds()
-	p.note("%d %s in %.1f s, %.0f %[2]s/s", rows, p.unit, s, float64(rows)/s)
+	p.notef("%d %s in %.1f s, %.0f %[2]s/s", rows, p.unit, s, float64(rows)/s)
 }
 
-// note prints a line in place of the bar.
-func (p *progress) note(format string, args ...any) {
+// notef prints a line in place of the bar.
+func (p *progress) notef(format string, args ...any) {
 	if p.drawn {
 		fmt.Fprint(p.a.Err, clearLine)
 	}

@@ -191,7 +191,7 @@ func TestRightsOfDumpAndRestore(t *testing.T) {
 		for _, b := range []byte(payload) {
 			fmt.Fprintf(&quoted, `\x%02x`, b)
 		}
-		restore := func(key string) string { return fmt.Sprintf(`RESTORE %s 0 "%s" REPLACE`, key, &quoted) }
+		restore := func(key string) string { return "RESTORE " + key + ` 0 "` + quoted.String() + `" REPLACE` }
 		if got := writer(restore("mine:copy")); got != "+OK\r\n" {
 			t.Errorf("a copy of %s: %s", key, got)
 		}

@@ -23,7 +23,7 @@ import (
 )
 
 // withRedisAddress gives each member an address for Redis clients, whose host is its name.
-func withRedisAddress(c *grid.Config) { c.RESP = string(c.Name) + ":7379" }
+func withRedisAddress(c *grid.Config) { c.RESP = c.Name + ":7379" }
 
 // masterOf returns the index of the member that a port names as the master, or -1.
 func masterOf(p *portClient) int {

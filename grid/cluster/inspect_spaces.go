@@ -27,7 +27,7 @@ func (in inspector) spaceViews() []spaceView {
 	for i := range s.Spaces {
 		id := s.Spaces[i].ID
 		v := spaceView{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit}
-		v.CountedBytes = memberKeyspace{in.n}.Counted(id)
+		v.CountedBytes = memberKeyspace(in).Counted(id)
 		v.Evicted, _ = in.n.evictor.evictedCounts(id)
 		for j := range in.n.groups {
 			h := in.n.groups[j].Load()

@@ -244,7 +244,8 @@ func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
-	for i := range found {
+	gets = gets[:len(found)]
+	for i := range gets {
 		n.monitor.Usage.Read(gets[i].Space, gets[i].Key)
 		n.evictor.noteRead(g, &gets[i], &found[i])
 	}

@@ -27,7 +27,7 @@ func OpenLibraries(payload []byte, count int, limit uint64) (sources [][]byte, e
 	s := &source{window: payload[:end], expandable: limit}
 	for s.err == nil && s.more() {
 		if code := s.uint8(); code != codeLibrary {
-			s.damaged("record %d is not a library", code)
+			s.damagedf("record %d is not a library", code)
 		}
 		text, size := s.text(limit)
 		if size > limit || len(sources) == count {

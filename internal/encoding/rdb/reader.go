@@ -136,7 +136,7 @@ func (r *Reader) skipHint(code uint8) bool {
 func (d *decoder) open(t valueType, version int) Value {
 	kind, known := kindOf(t, version == valkeyVersion)
 	if !known {
-		d.damaged("the type %d is unknown", t)
+		d.damagedf("the type %d is unknown", t)
 	}
 	d.undecoded = d.err == nil
 	return Value{Kind: kind, typ: t, d: d}
@@ -147,7 +147,7 @@ func (r *Reader) end() {
 	d := &r.d
 	if r.version >= firstChecksum {
 		if sum, stored := d.checksum(), d.littleEndian(checksumBytes); stored != sum && stored != 0 {
-			d.failAt(ErrChecksum, "the file says %016x, and its content has %016x", stored, sum)
+			d.failAtf(ErrChecksum, "the file says %016x, and its content has %016x", stored, sum)
 		}
 	}
 	var rest []byte
@@ -155,7 +155,7 @@ func (r *Reader) end() {
 		rest = d.read(rest, 1)
 	}
 	if _, err := hex.DecodeString(string(rest)); len(rest) > 0 && (err != nil || len(rest) != endMarkBytes) {
-		d.damaged("more data follows the end of the dump, as in an append-only file")
+		d.damagedf("more data follows the end of the dump, as in an append-only file")
 	}
 	d.fail(io.EOF)
 }

@@ -37,14 +37,14 @@ func (s *source) fail(err error) {
 	}
 }
 
-// failAt fails with one of the package's errors and the position.
-func (s *source) failAt(err error, format string, args ...any) {
+// failAtf fails with one of the package's errors and the position.
+func (s *source) failAtf(err error, format string, args ...any) {
 	if s.err == nil {
 		s.err = fmt.Errorf("%w: %s, at byte %d", err, fmt.Sprintf(format, args...), s.passed+int64(s.at))
 	}
 }
 
-func (s *source) damaged(format string, args ...any) { s.failAt(ErrDamaged, format, args...) }
+func (s *source) damagedf(format string, args ...any) { s.failAtf(ErrDamaged, format, args...) }
 
 // more reports whether there is another byte.
 func (s *source) more() bool {
@@ -54,7 +54,7 @@ func (s *source) more() bool {
 		s.window, s.passed, s.at, s.summed = s.window[:n], s.passed+int64(s.at), 0, 0
 		switch {
 		case errors.Is(err, io.ErrUnexpectedEOF): // of a decompressor
-			s.failAt(ErrTruncated, "it ends")
+			s.failAtf(ErrTruncated, "it ends")
 		case err != nil && !errors.Is(err, io.EOF):
 			s.fail(fmt.Errorf("rdb: read: %w", err))
 		}
@@ -72,7 +72,7 @@ func (s *source) checksum() uint64 {
 // some returns 1 to n bytes, which are valid until the next read, or nil after a failure.
 func (s *source) some(n uint64) []byte {
 	if !s.more() {
-		s.failAt(ErrTruncated, "it ends")
+		s.failAtf(ErrTruncated, "it ends")
 		return nil
 	}
 	b := s.window[s.at:][:min(n, uint64(len(s.window)-s.at))]
@@ -129,7 +129,7 @@ func (s *source) lengthFrom(first uint8) uint64 {
 	case first == lengthLongest:
 		return s.bigEndian(8)
 	}
-	s.damaged("no length begins with %#x", first)
+	s.damagedf("no length begins with %#x", first)
 	return 0
 }
 
@@ -168,7 +168,7 @@ func (s *source) expand(limit uint64) (text []byte, size uint64) {
 	stored, size := s.length(), s.length()
 	switch {
 	case size == 0 || stored == 0 || size/maxLZFRatio > stored || stored/2 > size:
-		s.damaged("%d compressed bytes cannot stand for %d", stored, size)
+		s.damagedf("%d compressed bytes cannot stand for %d", stored, size)
 	case size > limit:
 		s.skip(stored)
 		return nil, size
@@ -182,7 +182,7 @@ func (s *source) expand(limit uint64) (text []byte, size uint64) {
 	s.expandable -= size
 	text, err := lzf.Decompress(compressed, len(compressed), int(size))
 	if err != nil || uint64(len(text)) != size {
-		s.damaged("a compressed string does not have its declared %d bytes", size)
+		s.damagedf("a compressed string does not have its declared %d bytes", size)
 	}
 	return text, size
 }

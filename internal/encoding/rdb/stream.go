@@ -31,13 +31,13 @@ func (d *decoder) stream(t valueType) (state structure.StreamState) {
 	for range d.times {
 		base, size := d.text(streamIDBytes)
 		if d.err != nil || size != streamIDBytes {
-			d.damaged("the ID of a stream's node has %d bytes", size)
+			d.damagedf("the ID of a stream's node has %d bytes", size)
 			break
 		}
 		for range d.unpack(listpack) {
 			state.Len += d.streamNode(structure.StreamID{Ms: binary.BigEndian.Uint64(base), Seq: binary.BigEndian.Uint64(base[8:])}, &last)
 			if d.wanted() && d.items.more() {
-				d.damaged("a stream's node has more entries than it declares")
+				d.damagedf("a stream's node has more entries than it declares")
 			}
 		}
 	}
@@ -48,7 +48,7 @@ func (d *decoder) stream(t valueType) (state structure.StreamState) {
 		state.MaxDeleted, state.Added = d.streamID(), d.count()
 	}
 	if d.wanted() && (length != uint64(state.Len) || last.Compare(state.Last) > 0) {
-		d.damaged("a stream's length or last ID does not agree with its entries")
+		d.damagedf("a stream's length or last ID does not agree with its entries")
 	}
 	groups := map[string]bool{}
 	for range d.times {
@@ -73,13 +73,13 @@ func (d *decoder) streamNode(base structure.StreamID, last *structure.StreamID) 
 			continue
 		}
 		if id.Compare(*last) <= 0 {
-			d.damaged("the entries of a stream are out of order")
+			d.damagedf("the entries of a stream are out of order")
 		}
 		d.emit(structure.Element{ID: id.Element(), Value: value})
 		*last, live = id, live+1
 	}
 	if d.wanted() && int64(live) != declared {
-		d.damaged("a stream's node has %d entries and declares %d", live, declared)
+		d.damagedf("a stream's node has %d entries and declares %d", live, declared)
 	}
 	return live
 }
@@ -91,7 +91,7 @@ func (d *decoder) entryValue(flags int64, shared [][]byte) []byte {
 		n = d.fieldCount()
 	}
 	if n == 0 && d.wanted() {
-		d.damaged("a stream's entry has no fields")
+		d.damagedf("a stream's entry has no fields")
 	}
 	value := msgp.AppendArrayHeader(nil, 2*n)
 	for i := 0; i < n && d.wanted(); i++ {
@@ -113,7 +113,7 @@ func (d *decoder) entryValue(flags int64, shared [][]byte) []byte {
 func (d *decoder) number() int64 {
 	n, err := strconv.ParseInt(string(d.item()), 10, 64)
 	if err != nil && d.wanted() {
-		d.damaged("a stream's node has text in place of a number")
+		d.damagedf("a stream's node has text in place of a number")
 	}
 	return n
 }
@@ -121,9 +121,9 @@ func (d *decoder) number() int64 {
 func (d *decoder) fieldCount() int {
 	switch n := d.number(); {
 	case n < 0:
-		d.damaged("a stream's entry has %d fields", n)
+		d.damagedf("a stream's entry has %d fields", n)
 	case n > maxEntryFields:
-		d.refuse("it has an entry of %d fields, which exceeds the limit of %d bytes", n, structure.MaxElementBytes)
+		d.refusef("it has an entry of %d fields, which exceeds the limit of %d bytes", n, structure.MaxElementBytes)
 	default:
 		return int(n)
 	}
@@ -133,7 +133,7 @@ func (d *decoder) fieldCount() int {
 func (d *decoder) count() int {
 	n := d.length()
 	if n > math.MaxInt {
-		d.damaged("a stream has the count %d", n)
+		d.damagedf("a stream has the count %d", n)
 	}
 	return int(n)
 }
@@ -151,10 +151,10 @@ func (d *decoder) name(seen map[string]bool) []byte {
 	name, size := d.text(maxNameBytes)
 	switch {
 	case size > maxNameBytes:
-		d.refuse("it has a group or consumer with a name of %d bytes, and the limit is %d", size, maxNameBytes)
+		d.refusef("it has a group or consumer with a name of %d bytes, and the limit is %d", size, maxNameBytes)
 	case !d.wanted():
 	case seen[string(name)]:
-		d.damaged("a stream has the group or consumer %.64q twice", name)
+		d.damagedf("a stream has the group or consumer %.64q twice", name)
 	default:
 		seen[string(name)] = true
 	}
@@ -194,7 +194,7 @@ func (d *decoder) group(t valueType, name []byte) {
 		d.emit(u.Element())
 	}
 	if d.wanted() && slices.ContainsFunc(pending, func(p delivery) bool { return !p.owned }) {
-		d.damaged("a pending entry has no consumer")
+		d.damagedf("a pending entry has no consumer")
 	}
 }
 
@@ -204,7 +204,7 @@ func (d *decoder) deliver(u *structure.ConsumerInfo, pending []delivery, id stru
 	switch {
 	case !d.wanted():
 	case !found || pending[i].owned:
-		d.damaged("a consumer has the entry %s, which is not pending for it", id)
+		d.damagedf("a consumer has the entry %s, which is not pending for it", id)
 	default:
 		pending[i].owned, u.Pending = true, u.Pending+1
 		p := structure.PendingInfo{Group: u.Group, Consumer: u.Name, ID: id, Delivered: pending[i].at, Deliveries: pending[i].count}

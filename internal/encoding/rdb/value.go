@@ -44,7 +44,7 @@ func (v Value) Decode(add func(structure.Element) error) (structure.StreamState,
 	d.add, d.unsupported, d.undecoded = add, nil, false
 	state := d.value(v.typ)
 	if d.in == nil && d.more() {
-		d.damaged("more data follows the value")
+		d.damagedf("more data follows the value")
 	}
 	d.add = nil
 	return state, cmp.Or(d.err, d.unsupported)
@@ -61,7 +61,7 @@ type decoder struct {
 
 func (d *decoder) wanted() bool { return d.err == nil && d.unsupported == nil }
 
-func (d *decoder) refuse(format string, args ...any) {
+func (d *decoder) refusef(format string, args ...any) {
 	if d.wanted() {
 		d.unsupported = Unsupportedf(format, args...)
 	}
@@ -80,7 +80,7 @@ func (d *decoder) emit(x structure.Element) {
 
 func (d *decoder) fits(size uint64) {
 	if size > structure.MaxElementBytes {
-		d.refuse("it has a value of %d bytes, and the limit is %d", size, structure.MaxElementBytes)
+		d.refusef("it has a value of %d bytes, and the limit is %d", size, structure.MaxElementBytes)
 	}
 }
 
@@ -103,7 +103,7 @@ func (d *decoder) node() []byte {
 	}
 	node, size := d.text(MaxPackedBytes)
 	if size > MaxPackedBytes {
-		d.refuse("it has a packed node of %d bytes, and the limit is %d", size, MaxPackedBytes)
+		d.refusef("it has a packed node of %d bytes, and the limit is %d", size, MaxPackedBytes)
 	}
 	return node
 }
@@ -133,7 +133,7 @@ func (d *decoder) item() []byte {
 
 func (d *decoder) check(err error) {
 	if err != nil {
-		d.damaged("%v", err)
+		d.damagedf("%v", err)
 	}
 }
 
@@ -180,7 +180,7 @@ func (d *decoder) value(t valueType) (state structure.StreamState) {
 	case typeStream1, typeStream2, typeStream3:
 		return d.stream(t)
 	case typeModule:
-		d.refuse("it has the type %s of a module", d.module())
+		d.refusef("it has the type %s of a module", d.module())
 	default:
 		d.hash(t)
 	}
@@ -194,7 +194,7 @@ func (d *decoder) listNode() {
 	case nodePacked:
 		d.packedList(listpack)
 	default:
-		d.damaged("a list has a node of type %d", container)
+		d.damagedf("a list has a node of type %d", container)
 	}
 }
 
@@ -252,7 +252,7 @@ func parseScore(text []byte) float64 {
 
 func (d *decoder) scored(member []byte, score float64) {
 	if d.wanted() && math.IsNaN(score) {
-		d.damaged("a score is not a number")
+		d.damagedf("a score is not a number")
 	}
 	d.emit(structure.Element{ID: member, Value: structure.Score(score)})
 }
@@ -283,7 +283,7 @@ func (d *decoder) hash(t valueType) {
 			d.field(d.item(), d.item(), string(d.item()) != "0")
 		}
 	case typeHashZipmap:
-		d.refuse("it is a hash in the encoding of Redis 2.4; load the dump into a later Redis and save it again")
+		d.refusef("it is a hash in the encoding of Redis 2.4; load the dump into a later Redis and save it again")
 		d.skipText()
 	default:
 		panic("rdb: a known type has no decoder")
@@ -298,7 +298,7 @@ func (d *decoder) packedFields(p *packing) {
 
 func (d *decoder) field(name, value []byte, expires bool) {
 	if expires {
-		d.refuse("its field %.64q has an expiry of its own", name)
+		d.refusef("its field %.64q has an expiry of its own", name)
 	}
 	d.emit(structure.Element{ID: name, Value: AppendField(make([]byte, 0, len(value)+5), value)})
 }
@@ -324,7 +324,7 @@ func (d *decoder) module() string {
 		case moduleString:
 			d.skipText()
 		default:
-			d.damaged("a module's value has the tag %d", tag)
+			d.damagedf("a module's value has the tag %d", tag)
 		}
 	}
 }
