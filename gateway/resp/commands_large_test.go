@@ -105,13 +105,11 @@ func TestExecBeyondOneCommand(t *testing.T) {
 
 // A command that the leader refuses does not fail its neighbours in the pipeline.
 func TestARefusedCommandInAPipelineFailsAlone(t *testing.T) {
-	wide := "HSET {t}h"
-	for i := range space.MaxOps + 1 {
-		wide += fmt.Sprintf(" %d 1", i)
-	}
+	half := strings.Repeat("v", space.MaxValueBytes/2+1)
+	wide := "HSET {t}h a " + half + " b " + half
 	p := dialPeer(t, startThree(t)[0])
 	replies := p.pipeline(t, "INCR {t}n", "INCR {t}n", wide, "INCR {t}n")()
-	if refusal := replies[2]; !strings.Contains(refusal, "4096") || !slices.Equal(slices.Delete(replies, 2, 3), counting(0, 3)) {
+	if refusal := replies[2]; !strings.Contains(refusal, "maximum allowed size") || !slices.Equal(slices.Delete(replies, 2, 3), counting(0, 3)) {
 		t.Errorf("the replies are %s, and for HSET %s", replies, refusal)
 	}
 }

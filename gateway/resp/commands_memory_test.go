@@ -131,7 +131,9 @@ func TestFullCacheRefusesAtOnce(t *testing.T) {
 			time.Sleep(time.Second)
 			began := time.Now()
 			stored := p.each("SET k%d "+cacheValue, 0, 2*cacheKeys, "+OK")
-			if waited := time.Since(began); stored < cacheKeys*9/10 || stored > cacheKeys+10 || waited > time.Second { // virtual time
+			// Two batches may pass the limit: the one in flight, and the one before it, which a leader's replicas of the
+			// other groups have yet to apply.
+			if waited := time.Since(began); stored < cacheKeys*9/10 || stored > cacheKeys+2*10 || waited > time.Second { // virtual time
 				t.Errorf("%s: %d writes have succeeded in %v", policy, stored, waited)
 			}
 			p.expect("SET new 1", `-OOM the data of the Redis databases has reached maxmemory.*nothing was changed.*`)

@@ -11,6 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
@@ -124,6 +126,22 @@ func TestEveryCommandOnAnEventualDatabase(t *testing.T) {
 		if reply, _ := p.call("MSET", "b", "1", "big", strings.Repeat("x", space.MaxEventualBytes+1)); !strings.Contains(reply, "nothing was changed") {
 			t.Errorf("MSET with a value that is too large: %s", reply)
 		}
+
+		p.expect("DUMP a", `(?s)".*"`)
+		w := rdb.NewPayloadWriter(rdb.String, structure.Root{})
+		w.Add(structure.Element{Value: []byte("v")})
+		payload, err := w.Finish()
+		accesstest.Must(t, err)
+		for _, name := range []string{"RESTORE", "RESTORE-ASKING"} {
+			p.sent[commandTable.Find([]byte(name))] = true
+			if reply, _ := p.call(name, "r", "0", string(payload), "REPLACE"); reply != "+OK" {
+				t.Errorf("%s with REPLACE: %s", name, reply)
+			}
+			if reply, _ := p.call(name, "r2", "0", string(payload)); !strings.Contains(reply, "eventual") {
+				t.Errorf("%s without REPLACE: %s", name, reply)
+			}
+		}
+		p.expect("GET r;DEL r r2", `"v";1`)
 
 		p.refuseStructures(`-ERR .*(is eventual|cannot hold).*`)
 		const state = "MGET a b old {a}2;TTL a;HGETALL h;HGETALL s;DBSIZE"
