@@ -46,7 +46,7 @@ type migration struct {
 // use every table. No request fails, no followed entry goes back in time, and no write is lost.
 func TestMigrationUnderLoad(t *testing.T) {
 	m := startMigration(t)
-	m.release(func(p *person) { p.Fax = "1" })
+	m.edit.Store(new(func(p *person) { p.Fax = "1" }))
 	stop := m.startClients()
 	defer stop()
 
