@@ -10,7 +10,7 @@ import (
 // A request keeps every option of its port, overrides those that it sets, and leaves the port's unchanged.
 func TestOptionsAreInherited(t *testing.T) {
 	port := WithOptions(t.Context(), Options{
-		ZeroCopy: true, LocalReads: 1, Txn: &PortTxn{}, Unversioned: true, Labeler: func(space.ID, []byte) *space.Label { return nil },
+		ZeroCopy: true, NoTouch: true, LocalReads: 1, Txn: &PortTxn{}, Unversioned: true, Labeler: func(space.ID, []byte) *space.Label { return nil },
 	})
 	for field, value := range reflect.ValueOf(OptionsOf(WithOptions(port, Options{}))).Fields() {
 		if value.IsZero() {
