@@ -244,10 +244,9 @@ func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	found, err := n.readAt(ctx, g, level, gets)
-	gets = gets[:len(found)]
-	for i := range gets {
-		n.monitor.Usage.Read(gets[i].Space, gets[i].Key)
-		n.evictor.noteRead(g, &gets[i], &found[i])
+	for i, get := range gets[:len(found)] {
+		n.monitor.Usage.Read(get.Space, get.Key)
+		n.evictor.noteRead(g, &get, &found[i])
 	}
 	if err := n.rejectMisdirected(g, gets, found); err != nil {
 		return nil, err
