@@ -151,14 +151,17 @@ func TestRestoreIsAllOrNothing(t *testing.T) {
 
 // DUMP refuses a structure whose payload would exceed its limit, and names the way to export it.
 func TestDumpLimit(t *testing.T) {
-	_, address := startCommands(t, CommandsConfig{})
-	c := redistest.Dial(t, address)
-	for range maxDumpBytes >> 20 {
-		c.Do("RPUSH", "k", strings.Repeat("x", 1<<20))
-	}
-	if reply := fmt.Sprintf("%.200s", c.Try("DUMP", "k")); !strings.Contains(reply, "spacegrid export") {
-		t.Errorf("got %q", reply)
-	}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) { // in virtual time, a slow machine meets no timeout
+		p, item := connectTo(t, CommandsConfig{Grid: c.Member(0)}), strings.Repeat("x", 1<<20)
+		for i := range maxDumpBytes >> 20 {
+			if reply, err := p.call("RPUSH", "k", item); reply != fmt.Sprint(i+1) {
+				t.Fatalf("item %d: %s, %v", i, reply, err)
+			}
+		}
+		if reply, _ := p.call("DUMP", "k"); !strings.Contains(reply, "spacegrid export") {
+			t.Errorf("got %.200q", reply)
+		}
+	})
 }
 
 // A restored hash is an entry of fields that queries see, its key expires on time, and subscribers get the event of RESTORE.
