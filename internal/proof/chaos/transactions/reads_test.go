@@ -32,8 +32,9 @@ const (
 	killsWanted   = 5
 	// shortReads is the most reads of one kind that the short form waits for.
 	shortReads = 50
-	// readsTime bounds the time for all reads. A grid that resizes needs about three minutes on two cores.
-	readsTime = 6 * time.Minute
+	// readsTime bounds the time for all reads, and resizeReadsTime does in a grid that grows to five members meanwhile.
+	readsTime       = 150 * time.Second
+	resizeReadsTime = 6 * time.Minute
 	// failurePause follows a read that got no answer.
 	failurePause = 20 * time.Millisecond
 )
@@ -121,7 +122,11 @@ func readsOfOneMoment(t *testing.T) {
 			})
 		}
 	}
-	err := lab.Poll(t.Context(), readsTime, "enough reads and kills", func(context.Context) error {
+	limit := readsTime
+	if *resize {
+		limit = resizeReadsTime
+	}
+	err := lab.Poll(t.Context(), limit, "enough reads and kills", func(context.Context) error {
 		for _, k := range kinds {
 			if k.answered.Load() < k.wanted {
 				return fmt.Errorf("%s has %d answers of %d", k.name, k.answered.Load(), k.wanted)
