@@ -110,10 +110,11 @@ func (w *Waiters) Join(id space.ID, keys [][]byte, demand Demand) *Waiter {
 		if n := len(q.waiters); n > 0 && q.waiters[n-1] == x {
 			continue
 		}
+		behind := demand.Grouped && slices.ContainsFunc(q.waiters, func(older *Waiter) bool { return older.demand == demand })
 		q.waiters, x.queues = append(q.waiters, x), append(x.queues, q)
 		// The change that the last poll has reported may have come after this caller's try.
 		switch {
-		case q.exists && q.kind != structure.Stream:
+		case q.exists && q.kind != structure.Stream, q.polled && behind: // a try out of turn could overtake older waiters
 			w.requestLocked(q)
 		case q.exists, q.polled && demand.Grouped: // a round would make all readers try for each one that joins
 			x.offerLocked(q.key)
