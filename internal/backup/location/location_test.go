@@ -3,11 +3,15 @@ package location
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/connect/broker"
 )
@@ -69,6 +73,64 @@ func TestRefusalsOfS3(t *testing.T) {
 		if server.Close(); !strings.Contains(fmt.Sprint(err), want) || strings.Contains(fmt.Sprint(err), secret) {
 			t.Errorf("%s: %v, want %q", code, err, want)
 		}
+	}
+}
+
+// faultyS3 is a bucket with Object Lock. It answers the first put of each object with an error after storing it, and breaks
+// off its first download.
+type faultyS3 struct {
+	mu      sync.Mutex
+	objects map[string][]byte
+	read    map[string]bool
+}
+
+func (s *faultyS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	refuse := func(status int, code string) {
+		w.WriteHeader(status)
+		fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", code)
+	}
+	stored, exists := s.objects[r.URL.Path]
+	switch {
+	case r.Method == http.MethodGet:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set("Content-Length", strconv.Itoa(len(stored)))
+		if !s.read[r.URL.Path] {
+			s.read[r.URL.Path], stored = true, stored[:len(stored)/2]
+		}
+		_, _ = w.Write(stored)
+	case r.Header.Get("Content-Md5") == "":
+		refuse(http.StatusBadRequest, "InvalidRequest")
+	case exists:
+		refuse(http.StatusPreconditionFailed, "PreconditionFailed")
+	default:
+		s.objects[r.URL.Path], _ = io.ReadAll(r.Body)
+		refuse(http.StatusInternalServerError, "InternalError")
+	}
+}
+
+// A put whose answer is lost succeeds, one of other content does not, and a download that breaks off is repeated.
+func TestPassingFaultsOfS3(t *testing.T) {
+	mock := &faultyS3{objects: map[string][]byte{"/bucket/old": []byte("stored before")}, read: map[string]bool{}}
+	server := httptest.NewServer(mock)
+	defer server.Close()
+	u, query, err := parse("s3://bucket?region=here&access-key=env:KEY&secret-key=env:KEY&endpoint=" + server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := opener.openS3(u, query, map[string][]byte{"access-key": []byte(secret), "secret-key": []byte(secret)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if data, err := b.Get(t.Context(), "old"); err != nil || string(data) != "stored before" {
+		t.Errorf("the download: %q, %v", data, err)
+	}
+	if err := b.Put(t.Context(), "new", []byte("first")); err != nil {
+		t.Errorf("the first put: %v", err)
+	}
+	if err := b.Put(t.Context(), "new", []byte("second")); !errors.Is(err, fs.ErrExist) {
+		t.Errorf("a put of other content: %v", err)
 	}
 }
 

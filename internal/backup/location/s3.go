@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5" //nolint:gosec // S3 defines Content-MD5; it detects damage, and protects nothing
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -32,6 +34,8 @@ const (
 	responseTime = 20 * time.Second
 	// requestTries is low, because the writer of a backup reports a failure and starts again by itself.
 	requestTries = 3
+	// downloadTries limits the downloads of an object whose body breaks off.
+	downloadTries = 5
 )
 
 // s3Bucket is a repo.Bucket under a prefix of an S3 bucket.
@@ -120,25 +124,51 @@ func transport(secure bool, ca []byte) (*http.Transport, error) {
 	return t, nil
 }
 
+// Put accepts a name that is taken by equal content. That is an earlier try of this put, whose answer was lost.
 func (b *s3Bucket) Put(ctx context.Context, name string, data []byte) error {
+	err := b.create(ctx, name, data)
+	if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if stored, failed := b.Get(ctx, name); failed == nil && bytes.Equal(stored, data) {
+		return nil
+	}
+	return err
+}
+
+func (b *s3Bucket) create(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	// One signed checksum replaces the signatures of chunks, which not every server knows.
 	options, sum := minio.PutObjectOptions{DisableContentSha256: true}, sha256.Sum256(data)
 	options.SetMatchETagExcept("*")
-	_, err := b.client.PutObject(ctx, b.bucket, path.Join(b.prefix, name), bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), options)
+	digest := md5.Sum(data) //nolint:gosec // a bucket with Object Lock refuses a put without Content-MD5
+	_, err := b.client.PutObject(ctx, b.bucket, path.Join(b.prefix, name), bytes.NewReader(data), int64(len(data)),
+		base64.StdEncoding.EncodeToString(digest[:]), hex.EncodeToString(sum[:]), options)
 	return b.explain(err)
 }
 
-func (b *s3Bucket) Get(ctx context.Context, name string) ([]byte, error) {
+// Get repeats a download whose body breaks off, because the client retries only until the answer begins.
+func (b *s3Bucket) Get(ctx context.Context, name string) (data []byte, err error) {
+	for range downloadTries {
+		var begun bool
+		if data, begun, err = b.download(ctx, name); err == nil || !begun || ctx.Err() != nil {
+			return data, err
+		}
+	}
+	return nil, fmt.Errorf("the download has broken off %d times: %w", downloadTries, err)
+}
+
+func (b *s3Bucket) download(ctx context.Context, name string) (data []byte, begun bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	body, _, _, err := b.client.GetObject(ctx, b.bucket, path.Join(b.prefix, name), minio.GetObjectOptions{})
 	if err != nil {
-		return nil, b.explain(err)
+		return nil, false, b.explain(err)
 	}
 	defer body.Close()
-	return io.ReadAll(io.LimitReader(body, repo.MaxObjectBytes))
+	data, err = io.ReadAll(io.LimitReader(body, repo.MaxObjectBytes))
+	return data, true, err
 }
 
 func (b *s3Bucket) List(ctx context.Context, dir string) ([]string, error) {
