@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spacegrid/spacegrid/internal/sys/stack"
@@ -51,6 +52,9 @@ type Folder struct {
 	format  atomic.Pointer[Format] // with the version that the folder has
 	room    int64                  // Config.CompactionRoom
 	copying sync.Mutex             // one copy at a time
+
+	tables   sstable.WriterOptions // for Ingest
+	ingested atomic.Uint64         // numbers its files
 
 	closing  sync.Once
 	closeErr error
@@ -108,6 +112,9 @@ func Open(cfg Config, options *pebble.Options) (*Folder, error) {
 			return nil, errors.Join(fmt.Errorf("folder: create %s: %w", cfg.Dir, err), f.Close())
 		}
 	}
+	complete := options.Clone()
+	complete.EnsureDefaults()
+	f.tables = complete.MakeWriterOptions(lastLevel, f.db.TableFormat())
 	f.guard.upkeep.begin(f.db)
 	return f, nil
 }
