@@ -65,7 +65,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})
-	m.StartBackups(backups.Config{Open: c.Backups.Open, Snapshots: g.snapshots, Wall: g.Wall, Logger: c.Logger})
+	m.StartBackups(backups.Config{Open: c.Backups.Open, OpenRestored: c.Backups.OpenRestored, Snapshots: g.snapshots, Wall: g.Wall, Logger: c.Logger})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

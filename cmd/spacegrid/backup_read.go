@@ -38,7 +38,14 @@ func (a *app) backupListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		spans := head.Spans.Restorable()
+		intact, missing, err := r.Audit(ctx, head.Spans)
+		if err != nil {
+			return err
+		}
+		if missing != "" {
+			a.Notef("warning: objects are missing, first %s; the times that need them are not listed", missing)
+		}
+		spans := intact.Restorable()
 		if len(spans) == 0 {
 			return fmt.Errorf("%w in %s (check the URL)", repo.ErrNoBackup, r.Place)
 		}

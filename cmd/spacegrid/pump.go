@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
 )
 
 // watchEvery is how often -w shows the status anew.
@@ -26,9 +27,12 @@ func (a *app) pumpCommand() *cobra.Command {
 			func(ctx context.Context, g *grid.Grid, name string) error {
 				return alterSink(ctx, g, name, "paused", grid.SinkAlteration{Paused: new(true)})
 			}),
-		a.pumpOrderCommand("resume", "Resume a paused sink",
+		a.pumpOrderCommand("resume", "Resume a paused sink; after a restore, it first catches up from the backup",
 			func(ctx context.Context, g *grid.Grid, name string) error {
-				return alterSink(ctx, g, name, "paused", grid.SinkAlteration{Paused: new(false)})
+				if err := alterSink(ctx, g, name, "paused", grid.SinkAlteration{Paused: new(false)}); err != nil {
+					return err
+				}
+				return manage.AwaitCatchUp(ctx, g, name)
 			}),
 		a.pumpFlushCommand(), a.pumpResyncCommand())
 	return c

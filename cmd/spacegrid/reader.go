@@ -36,7 +36,8 @@ With load: on-miss, a row is loaded when its key is first used.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerAlterCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(), a.readerRemoveCommand())
+	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerAlterCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(),
+		a.readerResumeCommand(), a.readerRemoveCommand())
 	return c
 }
 

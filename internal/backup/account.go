@@ -22,6 +22,10 @@ type Account struct {
 		Sinks      []jsonObject `json:"sinks"`
 		Access     string       `json:"access"`
 		Settings   string       `json:"settings"`
+		Readers    []struct {
+			Number uint64       `json:"number"`
+			Sink   space.SinkID `json:"sink"`
+		} `json:"readers"`
 	}
 	spaces []space.Definition
 }
@@ -104,35 +108,43 @@ func (a *Account) Update(b []byte) error {
 	return nil
 }
 
-// ForNewCluster returns the account of a cluster that has a new identity and any members. Its sinks and
-// backups are paused, so that it does not write where the old cluster does. moment names the backup.
-func (a *Account) ForNewCluster(moment string) ([]byte, error) {
+// ForNewCluster returns the account of a cluster that has a new identity and any members. Its sinks, readers
+// and backups are paused, so that it does not write where the old cluster does. moment names the backup.
+func (a *Account) ForNewCluster(moment string, point Point) ([]byte, error) {
 	var id [16]byte
 	rand.Read(id[:])
 	spaces := make([][]byte, len(a.spaces))
 	for i := range spaces {
 		spaces[i] = space.AppendDefinition(nil, &a.spaces[i])
 	}
+	pending := &Pending{Point: point, Sinks: map[space.SinkID]string{}}
 	for _, sink := range a.known.Sinks {
-		if sink["kind"] != nil { // the members' stores have none
+		var id space.SinkID
+		if sink["kind"] != nil && json.Unmarshal(sink["id"], &id) == nil { // the members' stores have no kind
 			sink.set("paused", true)
+			pending.Sinks[id] = ""
+		}
+	}
+	for _, r := range a.known.Readers {
+		if r.Sink == 0 {
+			pending.Readers = append(pending.Readers, r.Number)
 		}
 	}
 	a.fields.set("cluster", hex.EncodeToString(id[:]))
 	a.fields.set("spaces", spaces)
 	a.fields.set("last_space", a.known.LastSpace)
 	a.fields.set("sinks", a.known.Sinks)
-	return a.restored("", moment)
+	return a.restored("", moment, pending)
 }
 
-// restored returns the account for the store of a member, or for any members if member is "".
-func (a *Account) restored(member, moment string) ([]byte, error) {
+// restored returns the account for the store of a member, or for any members if member is "". pending may be nil.
+func (a *Account) restored(member, moment string, pending *Pending) ([]byte, error) {
 	if member == "" {
 		delete(a.fields, "members")
 	}
 	a.fields.set("owner", member)
 	a.fields.set("moment", moment)
-	if err := a.pauseBackups(); err != nil {
+	if err := a.pauseBackups(pending); err != nil {
 		return nil, damaged("the grid's settings do not read")
 	}
 	b, err := json.Marshal(a.fields)
@@ -142,8 +154,9 @@ func (a *Account) restored(member, moment string) ([]byte, error) {
 	return b, nil
 }
 
-// pauseBackups edits the scheduled backups, which are JSON inside the JSON of the settings.
-func (a *Account) pauseBackups() error {
+// pauseBackups edits the scheduled backups, which are JSON inside the JSON of the settings. Unless pending is nil, it replaces
+// what was pending: see schedule.Settings.
+func (a *Account) pauseBackups(pending *Pending) error {
 	var settings jsonObject
 	var text string
 	var backups []jsonObject
@@ -158,6 +171,13 @@ func (a *Account) pauseBackups() error {
 	}
 	if err := json.Unmarshal([]byte(text), &backups); err != nil {
 		return err
+	}
+	if pending != nil {
+		backups = slices.DeleteFunc(backups, func(b jsonObject) bool { return b["pending"] != nil })
+		if !pending.IsEmpty() {
+			backups = append(backups, jsonObject{})
+			backups[len(backups)-1].set("pending", pending)
+		}
 	}
 	for _, b := range backups {
 		if b != nil {

@@ -2,7 +2,7 @@ package backup
 
 import (
 	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
@@ -20,6 +22,8 @@ const (
 	clocksFormat = 1
 	// sortBytes is how much of a space is sorted and written at a time.
 	sortBytes = 16 << 20
+	// sorters is the number of those parts that are sorted and written while the next one is read.
+	sorters = 2
 )
 
 // Restore reads a backup into an empty store. With a member's name, the store waits at its start for
@@ -30,7 +34,7 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 	if err := x.read(ctx, r); err != nil {
 		return err
 	}
-	account, err := x.account.restored(member, x.header.Moment)
+	account, err := x.account.restored(member, x.header.Moment, nil)
 	if err == nil {
 		err = s.SetMeta(store.MetaClocks, x.clocks)
 	}
@@ -71,9 +75,17 @@ type restorer struct {
 
 	unsorted      []space.Entry // of that space, not written yet
 	unsortedBytes int
+	filling       *errgroup.Group
 }
 
 func (x *restorer) read(ctx context.Context, r io.Reader) error {
+	x.filling, ctx = errgroup.WithContext(ctx)
+	x.filling.SetLimit(sorters)
+	err := x.readFrames(ctx, r)
+	return cmp.Or(x.filling.Wait(), err)
+}
+
+func (x *restorer) readFrames(ctx context.Context, r io.Reader) error {
 	in := bufio.NewReader(r)
 	if err := readMagic(in); err != nil {
 		return err
@@ -81,7 +93,7 @@ func (x *restorer) read(ctx context.Context, r io.Reader) error {
 	for ctx.Err() == nil {
 		kind, content, err := x.chain.read(in)
 		if err == nil && kind != frameEntries && kind != frameElements {
-			err = x.flush()
+			err = x.flush(ctx)
 		}
 		switch {
 		case err != nil:
@@ -95,7 +107,7 @@ func (x *restorer) read(ctx context.Context, r io.Reader) error {
 		case kind == frameSpace:
 			err = x.define(content)
 		case kind == frameEntries:
-			err = x.entries(content)
+			err = x.entries(ctx, content)
 		case kind == frameElements:
 			err = x.elements(content)
 		case kind == frameEnd:
@@ -159,7 +171,7 @@ func (x *restorer) define(content []byte) error {
 	return nil
 }
 
-func (x *restorer) entries(content []byte) error {
+func (x *restorer) entries(ctx context.Context, content []byte) error {
 	if x.space == nil {
 		return damaged("entries precede their space")
 	}
@@ -173,30 +185,20 @@ func (x *restorer) entries(content []byte) error {
 	if x.unsortedBytes < sortBytes {
 		return nil
 	}
-	return x.flush()
+	return x.flush(ctx)
 }
 
-// flush writes the current space and its entries so far. A backup has them in the order of their first
-// writes, and the store takes them much faster in that of their keys.
-func (x *restorer) flush() error {
+// flush writes the current space, and starts to write its entries so far.
+func (x *restorer) flush(ctx context.Context) error {
 	if x.space == nil {
 		return nil
 	}
-	sorted := make([]*space.Entry, len(x.unsorted))
-	for i := range sorted {
-		sorted[i] = &x.unsorted[i]
+	p, id, entries := space.PartitionID(x.partitions-1), x.space.Definition.ID, x.unsorted
+	x.space.Entries, x.unsorted, x.unsortedBytes = x.space.Entries+uint64(len(entries)), nil, 0
+	if len(entries) > 0 {
+		x.filling.Go(func() error { return x.store.Fill(ctx, p, id, entries) })
 	}
-	slices.SortFunc(sorted, func(a, b *space.Entry) int { return bytes.Compare(a.Key, b.Key) })
-	p := space.PartitionID(x.partitions - 1)
-	x.space.Entries, x.unsorted, x.unsortedBytes = x.space.Entries+uint64(len(sorted)), x.unsorted[:0], 0
-	return x.store.UpdateSoon(func(tx *store.Tx) error {
-		for _, e := range sorted {
-			if err := tx.Put(p, 0, x.space.Definition.ID, e.Key, new(store.RowOf(e))); err != nil {
-				return err
-			}
-		}
-		return tx.SetSpace(p, 0, x.space)
-	})
+	return x.store.UpdateSoon(func(tx *store.Tx) error { return tx.SetSpace(p, 0, x.space) })
 }
 
 func (x *restorer) elements(content []byte) error {

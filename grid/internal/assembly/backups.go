@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
@@ -17,10 +19,23 @@ const restoringAccount = "{}"
 // errRestoring keeps another member from forming the cluster meanwhile.
 var errRestoring = fmt.Errorf("%w: it is restoring a backup", cluster.ErrUnavailable)
 
-// StartBackups lets the member host backups and answer requests about them. It sets c.Node and c.Account.
+// StartBackups lets the member host backups and answer requests about them. It sets c.Node, c.Account and c.Applied.
 func (m *Member) StartBackups(c backups.Config) {
-	c.Node, c.Account = m.Node, m.sinks.backupAccount
+	c.Node, c.Account, c.Applied = m.Node, m.sinks.backupAccount, m.applied
 	m.sinks.backups.Store(backups.Start(c))
+	m.Node.Connectors().Register(m.sinks.catchUps)
+}
+
+// applied returns the last change of each partition that the member has a replica of, or nil if it has no store.
+func (m *Member) applied() map[space.PartitionID]space.Seq {
+	if m.record == nil {
+		return nil
+	}
+	last, partitions := map[space.PartitionID]space.Seq{}, m.record.pump.Status().Partitions
+	for i := range partitions {
+		last[partitions[i].Partition] = partitions[i].Last
+	}
+	return last
 }
 
 func (s *sinks) operateBackups(ctx context.Context, request []byte) ([]byte, error) {
@@ -48,6 +63,16 @@ func (r *record) Restorer() func(context.Context) error {
 			return err
 		}
 		return errors.Join(r.restore.fill(ctx, r.store), r.discardRestore())
+	}
+}
+
+// noteIgnoredRestore says that a backup is not restored, if the store already belongs to a cluster.
+func (r *record) noteIgnoredRestore(log *slog.Logger) {
+	if r.restore.fill == nil {
+		return
+	}
+	if g, err := r.account(); err == nil && !g.Cluster.IsZero() {
+		log.Info("the data directory has data, so --restore-from and --restore-to are ignored; to restore, start all members with empty directories")
 	}
 }
 

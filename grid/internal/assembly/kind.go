@@ -83,6 +83,8 @@ type SinkSettings struct {
 type openSink struct {
 	open     func(context.Context) (datapump.Sink, error)
 	elements bool // see SinkKind.Elements
+	// released, if not nil, returns an error while the sink must not be written.
+	released func() error
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
@@ -112,6 +114,16 @@ func (o *openSink) get(ctx context.Context) (datapump.Sink, error) {
 	return o.sink, nil
 }
 
+// writable is get for the calls with which a pump begins to write.
+func (o *openSink) writable(ctx context.Context) (datapump.Sink, error) {
+	if o.released != nil {
+		if err := o.released(); err != nil {
+			return nil, err
+		}
+	}
+	return o.get(ctx)
+}
+
 // opened returns the sink, or nil if it is not open yet. It does not block.
 func (o *openSink) opened() datapump.Sink {
 	if sink := o.ready.Load(); sink != nil {
@@ -131,7 +143,7 @@ func (o *openSink) close() error {
 
 // Fence implements datapump.Sink.
 func (o *openSink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standing, error) {
-	s, err := o.get(ctx)
+	s, err := o.writable(ctx)
 	if err != nil {
 		return datapump.Standing{}, err
 	}
@@ -152,7 +164,7 @@ func (o *openSink) TakesElements() bool { return o.elements || datapump.TakesEle
 
 // BeginResync implements datapump.Resyncer.
 func (o *openSink) BeginResync(ctx context.Context, to datapump.Target) (datapump.Resync, error) {
-	s, err := o.get(ctx)
+	s, err := o.writable(ctx)
 	if err != nil {
 		return nil, err
 	}

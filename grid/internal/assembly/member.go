@@ -72,6 +72,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 		}
 		m.record.ballast, m.record.reserve = ballast, sizes.Reserve
 		node.Store, m.record.restore.fill = m.record, c.Backups.Restore
+		m.record.noteIgnoredRestore(c.Logger)
 	}
 	m.sinks = newSinks(&c, m.record)
 	node.Sinks = m.sinks
@@ -87,8 +88,13 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 	return m, nil
 }
 
-// Close stops the node, which lets the store catch up, and then the pumps and the store.
-func (m *Member) Close() error { return errors.Join(m.Node.Close(), m.closePumps()) }
+// Close completes the backups. It then stops the node, which lets the store catch up, and then the pumps and the store.
+func (m *Member) Close() error {
+	if b := m.sinks.backups.Load(); b != nil {
+		b.Finish()
+	}
+	return errors.Join(m.Node.Close(), m.closePumps())
+}
 
 func (m *Member) closePumps() error {
 	if r := m.sinks.readers.Load(); r != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -67,9 +68,9 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
-	case readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs:
+	case readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, source.DoResume, source.DoReload, source.DoPrune:
 		return s.operateReaders(ctx, request)
-	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck:
+	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending:
 		return s.operateBackups(ctx, request)
 	case DoCopy:
 		return nil, s.copyStore(ctx, r.Dir)
@@ -80,6 +81,10 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, nil
 		}
 		return nil, s.noteCopy()
+	case DoResync:
+		if err := s.release(ctx, r.Sink); err != nil {
+			return nil, err
+		}
 	}
 	pump, err := s.pumpOf(r.Sink)
 	if err != nil {

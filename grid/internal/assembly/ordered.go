@@ -63,7 +63,7 @@ func readerConfig(node *cluster.Node, sink space.SinkID) func() string {
 
 // Standings implements datapump.OrderedSink.
 func (o *openSink) Standings(ctx context.Context) (map[space.PartitionID]datapump.PartitionStanding, error) {
-	s, err := o.get(ctx)
+	s, err := o.writable(ctx)
 	if err != nil {
 		return nil, err
 	}

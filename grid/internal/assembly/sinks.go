@@ -55,6 +55,8 @@ type sinkPump struct {
 	pump *datapump.Pump
 	// ordered says that the pump feeds the sink in commit order. A higher level changes that.
 	ordered bool
+	// pending says that the sink was waiting after a restore. Its release brings a new pump, which does not back off.
+	pending bool
 }
 
 func newSinks(c *Config, r *record) *sinks {
@@ -96,7 +98,9 @@ func (s *sinks) Define(version uint64, defs []cluster.Sink) {
 		if def.Kind == "" {
 			continue
 		}
-		at := slices.IndexFunc(old, func(p *sinkPump) bool { return p.def.ID == def.ID && p.ordered == s.Ordered(def) })
+		at := slices.IndexFunc(old, func(p *sinkPump) bool {
+			return p.def.ID == def.ID && p.ordered == s.Ordered(def) && (!p.pending || s.pending(def.ID))
+		})
 		if at >= 0 && old[at].def == def {
 			fed = append(fed, old[at])
 			continue
@@ -136,7 +140,7 @@ func (p *sinkPump) with(def cluster.Sink) *sinkPump {
 	} else {
 		p.pump.Resume()
 	}
-	return &sinkPump{def: def, sink: p.sink, pump: p.pump, ordered: p.ordered}
+	return &sinkPump{def: def, sink: p.sink, pump: p.pump, ordered: p.ordered, pending: p.pending}
 }
 
 // pauseSoon pauses a pump without waiting for the call that is under way.
@@ -149,6 +153,25 @@ func pauseSoon(p *datapump.Pump) {
 // open starts the pump of a sink and gives it the partitions that are led.
 func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	var pump *datapump.Pump // it opens the sink when it first has something for it
+	sink, cfg := s.pumpConfig(def, func() { pump.Refence() })
+	sink.released = func() error { return s.checkReleased(def.ID) }
+	var err error
+	if pump, err = datapump.Open(cfg); err != nil {
+		return nil, err
+	}
+	if def.Paused {
+		pauseSoon(pump)
+	}
+	for p, src := range s.mu.led {
+		if err := pump.Add(p, sourceFor(src, def.ID)); err != nil {
+			return nil, errors.Join(err, pump.Close())
+		}
+	}
+	return &sinkPump{def: def, sink: sink, pump: pump, ordered: cfg.Ordering != nil, pending: s.pending(def.ID)}, nil
+}
+
+// pumpConfig returns a sink that is not open yet, and the settings of a pump for it.
+func (s *sinks) pumpConfig(def cluster.Sink, refence func()) (*openSink, datapump.Config) {
 	kind, known := s.kinds[def.Kind]
 	sink, ordering := &openSink{elements: kind.Elements}, s.ordering(def)
 	sink.open = func(ctx context.Context) (datapump.Sink, error) {
@@ -159,10 +182,10 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		case node == nil:
 			return nil, cluster.ErrUnavailable
 		case kind.Hosted:
-			return openHostClient(node, def, func() { pump.Refence() })
+			return openHostClient(node, def, refence)
 		}
 		settings := s.settings(node, def)
-		settings.Refence, settings.Ordered, settings.ReaderConfig = func() { pump.Refence() }, ordering != nil, readerConfig(node, def.ID)
+		settings.Refence, settings.Ordered, settings.ReaderConfig = refence, ordering != nil, readerConfig(node, def.ID)
 		var err error
 		if sink.writeBack, err = writeBackOf(node.Router().State(), def.ID); err != nil {
 			return nil, err
@@ -186,19 +209,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 			return err == nil && def.Takes(name), err
 		}
 	}
-	var err error
-	if pump, err = datapump.Open(cfg); err != nil {
-		return nil, err
-	}
-	if def.Paused {
-		pauseSoon(pump)
-	}
-	for p, src := range s.mu.led {
-		if err := pump.Add(p, sourceFor(src, def.ID)); err != nil {
-			return nil, errors.Join(err, pump.Close())
-		}
-	}
-	return &sinkPump{def: def, sink: sink, pump: pump, ordered: ordering != nil}, nil
+	return sink, cfg
 }
 
 // settings returns what a kind is told about a sink, without the callbacks that depend on its pump or

@@ -28,7 +28,7 @@ const (
 )
 
 // attempt writes a backup from the head of its log until the first error. One goroutine owns it. Beside that
-// run the stream of changes, and one job at a time: a snapshot, or the deletion of what has been pruned.
+// run the stream of changes, and one job at a time: a snapshot, an audit, or the deletion of what has been pruned.
 type attempt struct {
 	*run
 	repository *repo.Repository
@@ -40,14 +40,18 @@ type attempt struct {
 	version  uint64    // of the control state at that mark
 	sweepDue bool
 
+	spotChecked, audited time.Time
+
 	job      chan jobResult // nil unless a job is running
 	complete jobResult      // of a snapshot that is not in the catalog yet
 }
 
 // jobResult is the end of a job.
 type jobResult struct {
-	snapshot *repo.Snapshot // nil after a sweep
+	snapshot *repo.Snapshot // nil after other jobs
 	begun    time.Time
+	audit    bool
+	missing  string // the object that an audit has missed
 	err      error
 }
 
@@ -87,8 +91,12 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	if head.Term > a.term {
 		return &connector.SupersededError{Term: head.Term}
 	}
-	a.update(func(p *progress) { p.spans = head.Spans })
+	known := a.current().spans
+	a.update(func(p *progress) { p.spans, p.loss = head.Spans, head.Loss })
 	a.writer = a.repository.Append(head, a.router.State().Cluster.String(), a.term)
+	if n := len(known); n > 0 && known[n-1].Last > head.Number {
+		a.noteLoss(head.Spans, "the newest log object")
+	}
 	switch {
 	case head.Spans.Open() == nil:
 		at, _, err := a.cut(ctx)
@@ -128,6 +136,7 @@ func (a *attempt) timeOfCut() time.Time {
 // all their parts are inside a second cut. The log must reach that one.
 func (a *attempt) mark(ctx context.Context) error {
 	a.version = a.router.State().Version
+	asked := a.current().marksAsked
 	at, when, err := a.cut(ctx)
 	if err != nil {
 		return err
@@ -156,6 +165,8 @@ func (a *attempt) mark(ctx context.Context) error {
 	}
 	a.marked, a.marked.Account, a.sweepDue = m, account, a.sweepDue || pruned
 	a.committed()
+	a.update(func(p *progress) { p.marksDone = asked })
+	a.marks.Notify()
 	return nil
 }
 
@@ -163,7 +174,7 @@ func (a *attempt) mark(ctx context.Context) error {
 func (a *attempt) committed() {
 	var recovered bool
 	a.update(func(p *progress) {
-		recovered, p.spans, p.trouble = p.trouble != nil, a.writer.Catalog(), nil
+		recovered, p.spans, p.loss, p.trouble = p.trouble != nil, a.writer.Catalog(), a.writer.Loss(), nil
 		if a.complete.snapshot != nil {
 			p.snapshotBegun, p.snapshotTrouble = a.complete.begun, nil
 		}
@@ -189,15 +200,25 @@ func (a *attempt) wait(ctx context.Context) error {
 			}
 		case err := <-a.changes.ended:
 			return err
-		case a.complete = <-a.job:
-			a.job = nil
-			return a.snapshotFailed(a.complete.err)
+		case result := <-a.job:
+			switch a.job = nil; {
+			case !result.audit:
+				a.complete = result
+				return a.snapshotFailed(result.err)
+			case result.missing != "" && result.err == nil:
+				return a.repair(ctx)
+			case result.err != nil || a.snapshotDue():
+				return result.err
+			}
 		case <-a.requested:
 			return nil
 		case <-tick.C:
 			changed := !slices.Equal(a.writer.Seqs(), a.marked.Seqs) || a.version != a.router.State().Version
 			if changed || a.Wall().Sub(a.marked.At).Abs() >= idleMarkEvery || a.job == nil && a.snapshotDue() {
 				return nil
+			}
+			if a.job == nil {
+				a.startAudit(ctx)
 			}
 		}
 	}
@@ -222,7 +243,7 @@ func (a *attempt) startJob(ctx context.Context) error {
 	catalog, last, done := a.writer.Catalog(), a.writer.Last(), make(chan jobResult, 1)
 	switch {
 	case a.job != nil:
-	case a.sweepDue:
+	case a.sweepDue && a.writer.Loss() == nil:
 		a.job, a.sweepDue = done, false
 		a.running.Go(func() {
 			if err := a.repository.Sweep(ctx, catalog, last); err != nil && ctx.Err() == nil {
@@ -231,6 +252,7 @@ func (a *attempt) startJob(ctx context.Context) error {
 			done <- jobResult{}
 		})
 	case !a.snapshotDue():
+		a.startAudit(ctx)
 	case len(catalog.Snapshots()) >= schedule.MaxSnapshots:
 		return a.snapshotFailed(fmt.Errorf("there are %d already (shorten --keep)", schedule.MaxSnapshots))
 	default:
@@ -244,7 +266,7 @@ func (a *attempt) startJob(ctx context.Context) error {
 		a.running.Go(func() {
 			defer s.Release()
 			written, err := a.writeSnapshot(ctx, s, last, at)
-			done <- jobResult{written, begun, err}
+			done <- jobResult{snapshot: written, begun: begun, err: err}
 		})
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
@@ -31,8 +32,12 @@ type Config struct {
 	Snapshots *snapshot.Client
 	// Open is schedule.Hosting.Open. If it is nil, the member hosts no backup.
 	Open func(url string) (*repo.Repository, error)
+	// OpenRestored is schedule.Hosting.OpenRestored.
+	OpenRestored func() (*repo.Repository, error)
 	// Account returns the grid's current metadata, as a store keeps it.
 	Account func(context.Context) ([]byte, error)
+	// Applied returns the last change of each partition that this member has, or nil if that is unknown.
+	Applied func() map[space.PartitionID]space.Seq
 	Wall    func() time.Time
 	Logger  *slog.Logger
 }
@@ -54,13 +59,8 @@ func Start(c Config) *Manager {
 	return m
 }
 
-// definitions reads the text that the control state has. Only members write it.
-func definitions(text string) (all []schedule.Definition) {
-	if text != "" && json.Unmarshal([]byte(text), &all) != nil {
-		return nil
-	}
-	return all
-}
+// definitions reads the text that the control state has.
+func definitions(text string) []schedule.Definition { return schedule.ParseSettings(text).Backups }
 
 func named(all []schedule.Definition, name string) int {
 	return slices.IndexFunc(all, func(d schedule.Definition) bool { return d.Name == name })
@@ -81,14 +81,18 @@ func (m *Manager) connectors() (list []connector.Connector) {
 // host runs a backup until ctx ends, and answers the requests for its status.
 func (m *Manager) host(ctx context.Context, def schedule.Definition, term uint64) error {
 	r := newRun(m, def, term)
+	defer close(r.ended)
 	m.runs.Store(def.Name, r)
 	defer m.runs.Delete(def.Name)
-	defer m.Node.Connectors().Handle(connectorPrefix+def.Name, func(_ context.Context, request []byte) ([]byte, error) {
+	defer m.Node.Connectors().Handle(connectorPrefix+def.Name, func(ctx context.Context, request []byte) ([]byte, error) {
 		var q schedule.Request
 		if err := json.Unmarshal(request, &q); err != nil {
 			return nil, err
 		}
-		return json.Marshal(r.answer(&q))
+		marked := q.Do == schedule.DoMark && r.awaitMark(ctx)
+		s := r.answer(&q)
+		s.Marked = marked
+		return json.Marshal(s)
 	})()
 	return r.loop(ctx)
 }

@@ -31,6 +31,9 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	if err := m.router.Agree(ctx); err != nil {
 		return nil, err
 	}
+	if q.Do == schedule.DoPending {
+		return json.Marshal(PendingOf(m.router.State()))
+	}
 	if level := m.router.State().Level; level < space.LevelOperations {
 		return nil, schedule.LevelError(level)
 	}
@@ -80,7 +83,8 @@ func (m *Manager) statuses(ctx context.Context, q *schedule.Request) ([]byte, er
 // edit changes the definitions with one compare-and-set.
 func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 	before := m.router.State().Backups()
-	all := definitions(before)
+	settings := schedule.ParseSettings(before)
+	all := settings.Backups
 	switch i := named(all, q.Name); {
 	case q.Do == schedule.DoAdd:
 		all, err = m.add(ctx, all, q.Definition)
@@ -94,14 +98,14 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 		all[i].Paused = false
 		all[i].TakenFrom, err = m.check(ctx, &all[i], q.TakeOver)
 	}
-	var text []byte
-	if err == nil && len(all) > 0 {
-		text, err = json.Marshal(all)
+	var text string
+	if settings.Backups = all; err == nil {
+		text, err = settings.Text()
 	}
 	if err != nil {
 		return invalid(err)
 	}
-	return m.Node.SetBackups(ctx, before, string(text))
+	return m.Node.SetBackups(ctx, before, text)
 }
 
 // add returns the definitions with one more, or with other settings for one. It checks a new URL.

@@ -30,7 +30,9 @@ type run struct {
 	def       schedule.Definition
 	term      uint64
 	log       *slog.Logger
-	requested chan struct{} // signals a request for a snapshot
+	requested chan struct{} // signals a request for a snapshot or a mark
+	marks     wake.Notifier // signals a mark
+	ended     chan struct{}
 
 	mu       sync.Mutex
 	progress progress
@@ -43,11 +45,16 @@ type progress struct {
 	trouble, snapshotTrouble error
 	// A snapshot is due while the last one was begun before the last request.
 	requestedAt, snapshotBegun time.Time
+	// marksAsked counts the requests for a mark, and marksDone those that came before the last mark began.
+	marksAsked, marksDone uint64
+	loss                  *repo.Loss
 }
 
 func newRun(m *Manager, def schedule.Definition, term uint64) *run {
-	return &run{Manager: m, def: def, term: term, log: m.Logger.With("backup", def.Name), requested: make(chan struct{}, 1)}
+	return &run{Manager: m, def: def, term: term, log: m.Logger.With("backup", def.Name), requested: make(chan struct{}, 1), ended: make(chan struct{})}
 }
+
+func (r *run) request() { wake.Signal(r.requested) }
 
 // update runs fn on the progress, and returns the result.
 func (r *run) update(fn func(*progress)) progress {
@@ -89,7 +96,7 @@ func (r *run) answer(q *schedule.Request) schedule.Status {
 	p := r.update(func(p *progress) {
 		if since.After(p.requestedAt) {
 			p.requestedAt = since
-			wake.Signal(r.requested)
+			r.request()
 		}
 	})
 	s := schedule.Status{Definition: r.def, State: schedule.Running, Host: string(r.Node.Name()), Spans: append(repo.Catalog{}, p.spans.Restorable()...)}
@@ -118,6 +125,10 @@ func (r *run) describe(into *overview.BackupProblem) {
 	switch {
 	case p.failure() != nil:
 		into.Problem, into.Do = "is failing: "+p.failure().Error(), "Fix the cause; the backup continues by itself. Then check:"
+	case p.loss != nil && r.Wall().Sub(p.loss.At) < gapAlarmTime:
+		into.Problem = "has lost objects, first " + p.loss.Object + ", so the times that need them cannot be restored"
+		into.Do = "Find out what has deleted them, such as a lifecycle rule. The backup goes on by itself, and this alarm ends after an hour. To see what is left:"
+		into.Command = "backup list --from URL"
 	case open != nil && n > 1 && (len(open.Snapshots) == 0 || len(open.Snapshots) == 1 && r.Wall().Sub(open.Snapshots[0].At) < gapAlarmTime):
 		into.Problem = "has a gap after " + p.spans[n-2].Until.UTC().Format(repo.TimeFormat) + ": " + p.spans[n-2].Gap
 		into.Do, into.Command = "A new snapshot is taken by itself. This alarm ends an hour later, or with one more:", "backup now "+r.def.Name

@@ -10,12 +10,14 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -76,7 +78,8 @@ type Manager struct {
 // rowFinder is a member's connection for the look-ups of one reader.
 type rowFinder struct {
 	*database
-	config string // that it is for
+	config  string // that it is for
+	resumed atomic.Bool
 	// The Manager's lock guards these.
 	queries uint64
 	failure error
@@ -106,13 +109,14 @@ func (m *Manager) Close() {
 
 // connectors lists the readers that this member can host.
 func (m *Manager) connectors() (list []connector.Connector) {
-	readers := m.router.State().Readers
-	m.closeFinders(readers)
-	for _, r := range readers {
+	state := m.router.State()
+	m.closeFinders(state.Readers)
+	for _, r := range state.Readers {
 		if _, known := m.Kinds[r.Kind]; known {
+			pause := pauseOf(state, &r)
 			list = append(list, connector.Connector{
-				Name: connectorPrefix + r.Name, Revision: fmt.Sprint(r.Number, r.Removing, crc64.Checksum([]byte(r.Config), crc64.MakeTable(crc64.ISO))),
-				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, r, term) },
+				Name: connectorPrefix + r.Name, Revision: fmt.Sprint(r.Number, r.Removing, pause, crc64.Checksum([]byte(r.Config), crc64.MakeTable(crc64.ISO))),
+				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, r, pause, term) },
 			})
 		}
 	}
@@ -134,8 +138,9 @@ func (m *Manager) closeFinders(keep []cluster.Reader) {
 }
 
 // host runs a reader until ctx ends.
-func (m *Manager) host(ctx context.Context, reader cluster.Reader, term uint64) error {
+func (m *Manager) host(ctx context.Context, reader cluster.Reader, pause pause, term uint64) error {
 	r := newRun(m, reader, term)
+	r.pause = pause
 	m.mu.Lock()
 	m.runs[reader.Number] = r
 	m.mu.Unlock()
@@ -197,6 +202,9 @@ func (m *Manager) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]s
 	f, db, err := m.finder(&state.Readers[at])
 	var rows []source.Row
 	var lease time.Duration
+	if err == nil && f.paused(state, &state.Readers[at]) {
+		return nil, 0, pausedError(state.Readers[at].Name)
+	}
 	if err == nil {
 		table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == def.Name })
 		if table < 0 { // the space has just been added or taken away
@@ -209,6 +217,15 @@ func (m *Manager) FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]s
 	defer m.mu.Unlock()
 	f.queries, f.failure, f.failed = f.queries+1, err, time.Now()
 	return rows, lease, err
+}
+
+// paused reports whether a reader is paused. That never begins again, so a finder remembers its end.
+func (f *rowFinder) paused(state *cluster.State, r *cluster.Reader) bool {
+	if !f.resumed.Load() && pauseOf(state, r).paused {
+		return true
+	}
+	f.resumed.Store(true)
+	return false
 }
 
 // findRows is Lookup, except that the rows of keys with parked changes are source.ErrParked, because they are out of date.
@@ -265,6 +282,10 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return marshal(m.check(ctx, &q))
 	case DoVerify:
 		return marshal(m.verify(ctx, q.Reader))
+	case source.DoResume, source.DoReload:
+		return nil, m.resume(ctx, &q)
+	case source.DoPrune:
+		return marshal(m.prune(access.With(ctx, nil), q.Reader))
 	}
 	return nil, invalid(fmt.Errorf("readers cannot %q", q.Do))
 }
@@ -304,7 +325,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 		s := overview.Reader{Name: reader.Name}
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
-			if r.reader.Config != reader.Config {
+			if r.reader.Config != reader.Config || r.pause != pauseOf(m.router.State(), &reader) {
 				s.State = overview.ReaderStarting // the run is about to be replaced
 			}
 			s.Behind = s.LagMillis > m.MaxLag.Milliseconds()

@@ -38,6 +38,7 @@ var errRestored = errors.New("a group of partitions has been started again from 
 type run struct {
 	*Manager
 	reader   cluster.Reader
+	pause    pause
 	term     uint64
 	log      *slog.Logger
 	progress progress
@@ -68,7 +69,9 @@ func (r *run) loop(ctx context.Context) error {
 			r.probe(ctx)
 		}
 	})
-	probing.Go(func() { r.followLimits(ctx) })
+	if !r.pause.paused {
+		probing.Go(func() { r.followLimits(ctx) })
+	}
 	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()
 		err := r.attempt(ctx)
@@ -101,7 +104,7 @@ func (r *run) loop(ctx context.Context) error {
 // probe looks for altered tables, and measures how far the reader is behind the database.
 func (r *run) probe(ctx context.Context) {
 	db := r.db.Load()
-	if db == nil || r.reader.Removing {
+	if db == nil || r.reader.Removing || r.pause.paused {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -117,6 +120,9 @@ func (r *run) probe(ctx context.Context) {
 
 // attempt loads what is missing, and then follows. It always ends with an error.
 func (r *run) attempt(ctx context.Context) error {
+	if r.pause.paused && !r.pause.reload && !r.reader.Removing {
+		return r.idle(ctx)
+	}
 	db := r.db.Load()
 	if db == nil {
 		var err error
@@ -128,6 +134,9 @@ func (r *run) attempt(ctx context.Context) error {
 	}
 	if r.reader.Removing {
 		return r.remove(ctx, db)
+	}
+	if r.pause.reload {
+		return r.unload(ctx, db)
 	}
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -247,6 +256,9 @@ func (r *run) remove(ctx context.Context, db *database) error {
 }
 
 func (r *run) removeFromDatabase(ctx context.Context, db *database) error {
+	if r.pause.paused {
+		return nil // the slot may be in use by the grid that was backed up
+	}
 	if db.followed() {
 		return db.Remove(ctx)
 	}

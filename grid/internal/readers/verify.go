@@ -57,6 +57,8 @@ type verifier struct {
 	table    int
 	id       space.ID
 	suspects [][]byte
+	// onMissing, if not nil, gets the keys of the rows that have no entry.
+	onMissing func(ctx context.Context, keys [][]byte) error
 }
 
 // keyState is what both sides have for a key.
@@ -69,38 +71,48 @@ type keyState struct {
 
 // verify compares the tables of a reader with their spaces.
 func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, err error) {
-	if err := m.Grid.WaitReader(ctx, name); err != nil {
-		return nil, err
-	}
-	state := m.router.State()
-	at := slices.IndexFunc(state.Readers, func(r cluster.Reader) bool { return r.Name == name })
-	if at < 0 {
-		return nil, NoReader(name)
-	}
-	reader := &state.Readers[at]
-	db, err := m.open(name, reader.Kind, reader.Config)
-	if err != nil {
-		return nil, err
-	}
-	defer m.close(db)
-	for i, t := range db.tables {
-		def, _ := state.Space(t.Space)
-		v := verifier{Manager: m, Comparison: Comparison{Table: t.Name, Space: t.Space}, reader: reader, db: db, table: i, id: def.ID}
+	err = m.eachTable(ctx, name, func(v *verifier, t *source.Table) (err error) {
 		if !t.OnMiss {
 			err = v.findMissing(ctx)
 		}
 		if err == nil {
 			err = v.findExtra(ctx)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("verify table %s: %w", t.Name, err)
-		}
 		all = append(all, v.Comparison)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	if !slices.ContainsFunc(all, func(c Comparison) bool { return len(c.Examples) > 0 }) {
 		_, _ = m.Node.Connectors().Call(ctx, connectorPrefix+name, nil) // otherwise the notice of a reload ends by itself
 	}
 	return all, nil
+}
+
+// eachTable waits for a reader, and calls fn with a verifier for each of its tables.
+func (m *Manager) eachTable(ctx context.Context, name string, fn func(*verifier, *source.Table) error) error {
+	if err := m.Grid.WaitReader(ctx, name); err != nil {
+		return err
+	}
+	reader, err := m.named(name)
+	if err != nil {
+		return err
+	}
+	db, err := m.open(name, reader.Kind, reader.Config)
+	if err != nil {
+		return err
+	}
+	defer m.close(db)
+	for i := range db.tables {
+		t := &db.tables[i]
+		def, _ := m.router.State().Space(t.Space)
+		v := verifier{Manager: m, Comparison: Comparison{Table: t.Name, Space: t.Space}, reader: reader, db: db, table: i, id: def.ID}
+		if err := fn(&v, t); err != nil {
+			return fmt.Errorf("verify table %s: %w", t.Name, err)
+		}
+	}
+	return nil
 }
 
 // NoReader returns the error for a name that no reader has.
@@ -198,6 +210,7 @@ func (v *verifier) judge(ctx context.Context) error {
 		return err
 	}
 	after, err := v.states(ctx, keys)
+	var missing [][]byte
 	for i, s := range after {
 		switch {
 		case s.equal || before[i].equal:
@@ -205,6 +218,7 @@ func (v *verifier) judge(ctx context.Context) error {
 			v.Changing++
 		case s.version == 0:
 			v.count(&v.Missing, keys[i])
+			missing = append(missing, keys[i])
 		case s.row == "":
 			v.count(&v.Extra, keys[i])
 		default:
@@ -212,7 +226,10 @@ func (v *verifier) judge(ctx context.Context) error {
 			v.Columns = union(v.Columns, s.columns)
 		}
 	}
-	return err
+	if err != nil || v.onMissing == nil {
+		return err
+	}
+	return v.onMissing(ctx, missing)
 }
 
 func (v *verifier) count(counter *int64, key []byte) {

@@ -88,7 +88,7 @@ func (b Backups) Now(ctx context.Context, name string) (*schedule.Status, error)
 	}
 }
 
-// ask sends a request to the first member that answers. Every request may be repeated.
+// ask sends a request to a member.
 func (b Backups) ask(ctx context.Context, q *schedule.Request) (all []schedule.Status, err error) {
 	router := b.Grid.Router()
 	if err := router.Agree(ctx); err != nil {
@@ -101,7 +101,16 @@ func (b Backups) ask(ctx context.Context, q *schedule.Request) (all []schedule.S
 	if err != nil {
 		return nil, fmt.Errorf("ask about a backup: %w", err)
 	}
-	var answer []byte
+	answer, err := operate(ctx, b.Grid, request)
+	if err == nil && len(answer) > 0 {
+		err = json.Unmarshal(answer, &all)
+	}
+	return all, err
+}
+
+// operate sends a request, which may be repeated, to the first member that answers.
+func operate(ctx context.Context, g *grid.Grid, request []byte) (answer []byte, err error) {
+	router := g.Router()
 	for _, m := range router.State().Members {
 		var svc cluster.Service
 		if svc, err = router.Member(ctx, m.ID); err == nil {
@@ -111,8 +120,5 @@ func (b Backups) ask(ctx context.Context, q *schedule.Request) (all []schedule.S
 			break
 		}
 	}
-	if err == nil && len(answer) > 0 {
-		err = json.Unmarshal(answer, &all)
-	}
-	return all, err
+	return answer, err
 }

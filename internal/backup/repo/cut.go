@@ -30,6 +30,8 @@ type cutPartition struct {
 	passed   space.Seq
 	included []space.Seq // changes after the snapshot's position that it has already
 	pending  []Section
+	// fork is set by finish, without its History.
+	fork Fork
 }
 
 // datedChange is a change with the zero point of its clock.
@@ -88,6 +90,7 @@ func (c *cutter) mark(m *Mark) error {
 func (c *cutter) finish() error {
 	rest := make([][]datedChange, len(c.parts))
 	for p := range c.parts {
+		c.parts[p].fork = Fork{Seq: c.parts[p].passed, beyond: slices.Clone(c.parts[p].included)}
 		if err := c.parts[p].pass(func(*datedChange) bool { return true }, func(x *datedChange) { rest[p] = append(rest[p], *x) }); err != nil {
 			return err
 		}
@@ -96,8 +99,10 @@ func (c *cutter) finish() error {
 		for i := range needed {
 			if needed[i] {
 				c.emit(space.PartitionID(p), &rest[p][i].Change, rest[p][i].zero)
+				c.parts[p].fork.beyond = append(c.parts[p].fork.beyond, rest[p][i].Seq)
 			}
 		}
+		c.parts[p].fork.normalize()
 	}
 	return nil
 }

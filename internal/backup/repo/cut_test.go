@@ -131,6 +131,13 @@ func (g *modelGrid) restore(t *testing.T, index []space.SnapshotInfo, to int64) 
 	if err := cut.finish(); err != nil {
 		t.Fatal(err)
 	}
+	for p, fork := range forksOf(cut, index) {
+		for i, in := range has[p] {
+			if seq := space.Seq(i + 1); fork.has(seq) != in || in && seq > fork.Seq && fork.Position().History == fork.History {
+				t.Fatalf("change %d of partition %d is restored: %v, and the fork is %+v", seq, p, in, fork)
+			}
+		}
+	}
 	return has
 }
 

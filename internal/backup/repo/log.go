@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -32,6 +34,7 @@ type Head struct {
 	Histories [][]byte    `json:"histories,omitempty"`
 	Seqs      []space.Seq `json:"seqs,omitempty"`
 	Mark      *Mark       `json:"mark,omitempty"`
+	Loss      *Loss       `json:"loss,omitempty"`
 }
 
 // Mark is a cut of all partitions at one moment. The log, up to and including the mark's object, has all
@@ -66,7 +69,10 @@ func NewSection(p space.PartitionID, changes []space.Change, wall int64) Section
 	}
 	s.changes = make([]byte, 0, size)
 	for _, c := range changes {
-		c.Before = nil // a restore does not need it
+		// A restore does not need the value before. An ordered sink that catches up tells the changed fields by it.
+		if _, ordered := order.MarkOf(c.Extra); !ordered {
+			c.Before = nil
+		}
 		s.changes = c.Append(s.changes)
 	}
 	return s
@@ -82,7 +88,31 @@ func (s *Section) append(dst []byte) []byte {
 	return wire.AppendBytes(dst, s.changes)
 }
 
-func logName(n uint64) string { return fmt.Sprintf("%s/%09d/%03d", logDir, n/logsPerDir, n%logsPerDir) }
+func logName(n uint64) string { return fmt.Sprintf("%s/%03d", logDirName(n/logsPerDir), n%logsPerDir) }
+
+func logDirName(dir uint64) string { return fmt.Sprintf("%s/%09d", logDir, dir) }
+
+// logObject is a log object that has been read.
+type logObject struct {
+	Head
+	sections []Section
+}
+
+// logs yields the log objects from first to last. It ends after an error.
+func (r *Repository) logs(ctx context.Context, first, last uint64) iter.Seq2[*logObject, error] {
+	return func(yield func(*logObject, error) bool) {
+		number := first
+		for content, err := range r.getAll(ctx, last+1-first, func(i uint64) string { return logName(first + i) }) {
+			var o logObject
+			if err == nil {
+				o.Head, o.sections, err = r.decodeLog(number, content)
+			}
+			if number++; !yield(&o, err) || err != nil {
+				return
+			}
+		}
+	}
+}
 
 // decodeLog reads a log object. The sections alias its content.
 func (r *Repository) decodeLog(number uint64, content []byte) (h Head, sections []Section, err error) {
@@ -115,12 +145,16 @@ func (r *Repository) Head(ctx context.Context) (Head, error) {
 		return Head{}, err
 	}
 	for _, dir := range slices.Backward(dirs) {
-		objects, err := r.numbers(ctx, fmt.Sprintf("%s/%09d", logDir, dir))
+		objects, err := r.numbers(ctx, logDirName(dir))
 		if err != nil {
 			return Head{}, err
 		}
 		if len(objects) > 0 {
-			return r.head(ctx, dir*logsPerDir+objects[len(objects)-1])
+			h, err := r.head(ctx, dir*logsPerDir+objects[len(objects)-1])
+			if errors.Is(err, backup.ErrDamaged) {
+				err = fmt.Errorf("%w; it is the newest object, and if you delete it, the backup ends with the one before", err)
+			}
+			return h, err
 		}
 	}
 	return Head{}, nil
@@ -130,9 +164,6 @@ func (r *Repository) head(ctx context.Context, number uint64) (h Head, err error
 	content, err := r.get(ctx, logName(number))
 	if err == nil {
 		h, _, err = r.decodeLog(number, content)
-	}
-	if errors.Is(err, backup.ErrDamaged) {
-		err = fmt.Errorf("%w; it is the newest object, and if you delete it, the backup ends with the one before", err)
 	}
 	return h, err
 }

@@ -2,7 +2,6 @@ package repo
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -31,8 +30,8 @@ type RestoreOptions struct {
 }
 
 // Restore fills an empty store with the grid as it was at a time, and returns that time. The store belongs
-// to a new cluster, whose sinks and backups are paused. Its account is written last; after an error,
-// discard its partitions.
+// to a new cluster, whose sinks, readers and backups are paused. Its account is written last; after an
+// error, discard its partitions.
 func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptions) (time.Time, error) {
 	head, err := r.Head(ctx)
 	if err != nil {
@@ -56,42 +55,43 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err == nil {
 		err = x.begin()
 	}
-	if err == nil && from.Log <= span.Last {
-		err = r.replay(ctx, x, from.Log, span.Last, to)
+	cut := newCutter(x.index, to.UnixNano(), x.add)
+	if err == nil {
+		err = r.cutLog(ctx, cut, from.Log, span.Last, func(h *Head) error { return x.passed(ctx, h, to) })
 	}
 	if err == nil {
-		err = x.updateAccount()
+		err = errors.Join(x.flush(ctx), x.updateAccount())
 	}
+	now := to
 	switch {
 	case err != nil:
 		return to, err
 	case o.Unsecured && x.account.Secured():
 		return to, access.ErrSecuredGrid
 	case o.Now != nil:
-		return to, x.end(to, o.Now())
+		now = o.Now()
 	}
-	return to, x.end(to, to)
+	return to, x.end(backup.Point{Cluster: head.Cluster, Head: head.Number, At: to}, forksOf(cut, x.index), now)
 }
 
-// replay applies the log objects from first on, until it has reached a time.
-func (r *Repository) replay(ctx context.Context, x *replay, first, last uint64, to time.Time) error {
-	cut, number := newCutter(x.index, to.UnixNano(), x.add), first
-	for content, err := range r.getAll(ctx, last-first+1, func(i uint64) string { return logName(first + i) }) {
+// cutLog passes the log objects from first on to a cutter until its time is reached, and finishes it. It calls passed after
+// each object. If last is below first, the snapshot has no log.
+func (r *Repository) cutLog(ctx context.Context, cut *cutter, first, last uint64, passed func(*Head) error) error {
+	if last < first {
+		return cut.finish()
+	}
+	for o, err := range r.logs(ctx, first, last) {
 		if err != nil {
 			return err
 		}
-		h, sections, err := r.decodeLog(number, content)
+		done := o.Mark != nil && o.Mark.At.UnixNano() >= cut.to
+		if err = cut.object(&o.Head, o.sections); err == nil && done {
+			err = cut.finish()
+		}
 		if err != nil {
-			return err
+			return r.damaged(logName(o.Number), err.Error())
 		}
-		done, err := x.object(cut, &h, sections, to)
-		if errors.Is(err, errBrokenLog) {
-			return r.damaged(logName(number), err.Error())
-		}
-		if err == nil && (done || x.queued >= applyChanges) {
-			err = x.flush(ctx)
-		}
-		if number++; err != nil || done {
+		if err := passed(&o.Head); err != nil || done {
 			return err
 		}
 	}
@@ -114,17 +114,15 @@ type replay struct {
 	latest  []byte
 }
 
-// begin gives each partition a new history at the snapshot's position. The changes that follow skip some
-// seqs, so the result is no position of the old one.
+// begin sets each partition to the snapshot's position.
 func (x *replay) begin() error {
 	if len(x.index) != x.account.Partitions() {
 		return fmt.Errorf("%w: the index of the snapshot has %d partitions, not %d", backup.ErrDamaged, len(x.index), x.account.Partitions())
 	}
 	x.absent = x.account.Dropped()
 	for p, info := range x.index {
-		s := datapump.Section{Partition: space.PartitionID(p), Epoch: info.Epoch, After: info.Position.Seq, Through: info.Position.Seq, Clock: info.Clock}
-		rand.Read(s.History[:])
-		x.next = append(x.next, s)
+		at := info.Position
+		x.next = append(x.next, datapump.Section{Partition: space.PartitionID(p), History: at.History, Epoch: info.Epoch, After: at.Seq, Through: at.Seq, Clock: info.Clock})
 	}
 	return x.setMarks()
 }
@@ -141,19 +139,15 @@ func (x *replay) setMarks() error {
 	})
 }
 
-// object passes one log object to the cutter, and reports whether the time has been reached.
-func (x *replay) object(cut *cutter, h *Head, sections []Section, to time.Time) (done bool, err error) {
-	m := h.Mark
-	if err := cut.object(h, sections); err != nil || m == nil {
-		return false, err
-	}
-	if !m.At.After(to) && m.Account != nil {
+// passed follows the cutter's work on a log object.
+func (x *replay) passed(ctx context.Context, h *Head, to time.Time) error {
+	if m := h.Mark; m != nil && !m.At.After(to) && m.Account != nil {
 		x.latest = m.Account
 	}
-	if m.At.Before(to) {
-		return false, nil
+	if x.queued < applyChanges {
+		return nil
 	}
-	return true, cut.finish()
+	return x.flush(ctx)
 }
 
 func (x *replay) add(p space.PartitionID, c *space.Change, zero int64) {
@@ -191,18 +185,16 @@ func (x *replay) updateAccount() error {
 	return x.account.Update(x.latest)
 }
 
-// end moves the partitions' clocks on to now, and writes the account.
-func (x *replay) end(to, now time.Time) error {
+// end gives the partitions their final positions, moves their clocks on to now, and writes the account.
+func (x *replay) end(point backup.Point, forks []Fork, now time.Time) error {
 	for p, info := range x.index {
-		s := &x.next[p]
-		if n := len(info.Included); n > 0 {
-			s.Through = max(s.Through, info.Included[n-1])
-		}
+		s, at := &x.next[p], forks[p].Position()
+		s.History, s.Through = at.History, at.Seq
 		if info.Zero != 0 {
 			s.Clock = max(s.Clock, space.Time(now.UnixNano()-info.Zero))
 		}
 	}
-	account, err := x.account.ForNewCluster(to.UTC().Format(TimeFormat))
+	account, err := x.account.ForNewCluster(point.At.UTC().Format(TimeFormat), point)
 	if err == nil {
 		err = x.setMarks()
 	}

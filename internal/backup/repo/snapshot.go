@@ -14,8 +14,10 @@ import (
 // Part 0 of a snapshot is its index, a space.SnapshotInfo for each partition. The parts from 1 on are a
 // backup stream, cut into pieces.
 func partName(snapshot, part uint64) string {
-	return fmt.Sprintf("%s/%012d/%06d", snapshotDir, snapshot, part)
+	return fmt.Sprintf("%s/%06d", snapshotDirName(snapshot), part)
 }
+
+func snapshotDirName(snapshot uint64) string { return fmt.Sprintf("%s/%012d", snapshotDir, snapshot) }
 
 // WriteSnapshot stores the backup stream that write produces, and returns the snapshot's entry for the
 // catalog. after is the last log object written before the cut. It blocks as the bucket does.

@@ -76,8 +76,18 @@ func (w *Writer) Mark(ctx context.Context, m Mark, s *Snapshot, cutoff time.Time
 	open.Until, open.Last = m.At, w.head.Number+1
 	before := len(w.head.Spans.Snapshots())
 	w.head.Spans = w.head.Spans.pruned(cutoff)
-	return len(w.head.Spans.Snapshots()) < before, w.commit(ctx, &m)
+	pruned = len(w.head.Spans.Snapshots()) < before
+	if w.head.Loss != nil && w.head.Loss.At.Before(cutoff) {
+		w.head.Loss, pruned = nil, true
+	}
+	return pruned, w.commit(ctx, &m)
 }
+
+// Repair replaces the catalog by what Repository.Audit has left of it. The next object records that.
+func (w *Writer) Repair(intact Catalog, loss Loss) { w.head.Spans, w.head.Loss = intact, &loss }
+
+// Loss returns the last loss of objects, or nil if there has been none in the time that is kept.
+func (w *Writer) Loss() *Loss { return w.head.Loss }
 
 // End closes the open span at its last mark, because of a gap. A span without a snapshot is forgotten. s is
 // as for Mark; if no mark has followed its cut, it becomes a span of one moment.
@@ -121,7 +131,7 @@ func (r *Repository) Sweep(ctx context.Context, c Catalog, last uint64) error {
 	snapshots, err := r.numbers(ctx, snapshotDir)
 	for _, n := range snapshots {
 		if err == nil && n <= last && !slices.ContainsFunc(kept, func(s Snapshot) bool { return s.Log == n }) {
-			err = r.deleteIn(ctx, fmt.Sprintf("%s/%012d", snapshotDir, n), func(part uint64) (string, bool) { return partName(n, part), true })
+			err = r.deleteIn(ctx, snapshotDirName(n), func(part uint64) (string, bool) { return partName(n, part), true })
 		}
 	}
 	if err != nil || len(kept) == 0 {
@@ -130,7 +140,7 @@ func (r *Repository) Sweep(ctx context.Context, c Catalog, last uint64) error {
 	dirs, err := r.numbers(ctx, logDir)
 	for _, dir := range dirs {
 		if first := dir * logsPerDir; err == nil && first < kept[0].Log {
-			err = r.deleteIn(ctx, fmt.Sprintf("%s/%09d", logDir, dir), func(i uint64) (string, bool) { return logName(first + i), first+i < kept[0].Log })
+			err = r.deleteIn(ctx, logDirName(dir), func(i uint64) (string, bool) { return logName(first + i), first+i < kept[0].Log })
 		}
 	}
 	return err
@@ -161,7 +171,7 @@ func (r *Repository) Probe(ctx context.Context, visit func(name string) error) (
 			err = fmt.Errorf("backup: delete %s/%s: %w", r.Place, name, failed)
 		}
 	}()
-	switch err := r.put(ctx, name, nil); {
+	switch err := r.put(ctx, name, []byte("other content")); {
 	case err == nil:
 		return fmt.Errorf("backup: %s has no conditional put: it overwrote an object despite If-None-Match, so a stale writer could damage the backup (use a storage that has it)", r.Place)
 	case !errors.Is(err, fs.ErrExist):

@@ -101,6 +101,9 @@ const (
 	DoNow    = "backup-now"
 	DoStatus = "backup-status"
 	DoCheck  = "backup-check" // between members
+	// DoPending is answered with a backup.Pending. A secured grid keeps the settings out of its clients' control state.
+	DoPending = "backup-pending"
+	DoMark    = "backup-mark" // to a host: it answers when all earlier writes can be restored
 )
 
 // Request is a request about backups, in the JSON of a member's Operate. DoNow and DoStatus are answered
@@ -133,6 +136,8 @@ type Status struct {
 	Spans   repo.Catalog `json:"spans"` // those that can be restored; empty without a host
 	// Awaited is the host's time of a request for a snapshot, until that snapshot is complete.
 	Awaited time.Time `json:"awaited,omitzero"`
+	// Marked says that DoMark has been done. Hosts of older releases answer at once, without it.
+	Marked bool `json:"marked,omitempty"`
 }
 
 // Hosting is what a program gives its member for backups.
@@ -141,6 +146,8 @@ type Hosting struct {
 	Open func(url string) (*repo.Repository, error)
 	// Restore fills the member's store, if this member forms the cluster and no member has data. It may be nil.
 	Restore func(context.Context, *store.Store) error
+	// OpenRestored returns the repository that Restore reads. It may be nil.
+	OpenRestored func() (*repo.Repository, error)
 }
 
 // LevelError returns the refusal of a grid that is below space.LevelOperations.

@@ -79,6 +79,7 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 		h.Open = limited.Open
 	}
 	if p.backups.from != "" {
+		h.OpenRestored = func() (*repo.Repository, error) { return own.Open(p.backups.from) }
 		h.Restore = func(ctx context.Context, s *store.Store) error {
 			err := p.restore(ctx, own, s, log)
 			if err != nil && ctx.Err() == nil {
@@ -100,7 +101,7 @@ func (p *Process) restore(ctx context.Context, opener location.Opener, s *store.
 	began := time.Now()
 	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: p.backups.to, Now: time.Now, Unsecured: p.Config.Security == nil})
 	if err == nil {
-		log.Info("the backup is restored; its sinks and backups are paused", "to", at.UTC().Format(repo.TimeFormat), "took", time.Since(began))
+		log.Info("the backup is restored; its sinks, readers and backups are paused", "to", at.UTC().Format(repo.TimeFormat), "took", time.Since(began))
 	}
 	return err
 }

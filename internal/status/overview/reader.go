@@ -15,6 +15,7 @@ const (
 	ReaderLoaded    = "loaded"    // the grid owns all its tables, so there is nothing to follow
 	ReaderWaiting   = "waiting"   // it has failed, and is retried
 	ReaderRemoving  = "removing"
+	ReaderPaused    = "paused" // the grid has been restored, and nobody has resumed it
 )
 
 const (
@@ -31,7 +32,7 @@ const DeadLettersCommand = `query spacegrid.readers --where "kind = 'dead'" --al
 type Reader struct {
 	Name string `json:"name"`
 	Kind string `json:"kind,omitempty"`
-	// State is starting, loading, following, loaded, waiting or removing.
+	// State is starting, loading, following, loaded, waiting, removing or paused.
 	State string `json:"state,omitempty"`
 	// Host is the member that runs the reader, and Term tells its turns apart.
 	Host string `json:"host,omitempty"`
@@ -131,6 +132,9 @@ func readerWaiting(v *View, r *Reader) Alarm {
 	switch {
 	case r.Trouble != "":
 		a.Says = fmt.Sprintf("Reader %s is waiting: %s. Its spaces may be incomplete or out of date.", r.Name, r.Trouble)
+	case r.State == ReaderPaused:
+		a.Says = fmt.Sprintf("Reader %s has been paused since the grid was restored. Its spaces may be out of date.", r.Name)
+		a.Do, a.Command = "Unless this grid is a drill, resume it:", v.command("reader resume "+shellWord(r.Name))
 	case r.Host == "":
 		a.Says = fmt.Sprintf("No member runs reader %s. Its spaces may be incomplete or out of date.", r.Name)
 		a.Do = fmt.Sprintf("Start a member whose program knows readers of kind %s. Then wait until it has caught up:", r.Kind)

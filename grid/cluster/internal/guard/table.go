@@ -24,9 +24,10 @@ var operateRights = map[string]access.Right{
 	"recover":       access.Grant, // it can lose acknowledged writes
 	"backed-up":     access.Grant,
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
+	"reader-resume": access.Operate, "reader-reload": access.Operate, "reader-prune": access.Operate,
 	"backup-add":    access.Grant, // it sends all data and the hashes of all passwords elsewhere
 	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
-	"backup-remove": access.Operate, "backup-check": membersOnly,
+	"backup-remove": access.Operate, "backup-pending": access.Operate, "backup-check": membersOnly,
 	"reader-ids": access.Write, // on the whole space that it names
 	"durable":    access.LoggedIn,
 	access.Do:    access.LoggedIn, // and what access.VerbRights says

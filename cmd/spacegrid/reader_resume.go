@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+)
+
+func (a *app) readerResumeCommand() *cobra.Command {
+	var keep string
+	var yes bool
+	c := &cobra.Command{
+		Use:   "resume NAME",
+		Short: "Resume a reader of a restored grid",
+		Long: `A restore pauses every reader. Resume lets one go on, and waits until it is up to date. Tables
+that the grid owns get the changes that they lack from the backup. If they are newer than the
+grid, nothing is written, and you choose:
+
+  --keep database   the spaces are emptied, and loaded from the tables
+  --keep grid       the tables get the entries, and rows without an entry are deleted
+
+Choose before clients write to the grid. It has no time limit unless --timeout is given.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			switch side := source.Owner(keep); {
+			case side != "" && side != source.OwnerDatabase && side != source.OwnerGrid:
+				return cli.Usagef("--keep takes database or grid, not %q", keep)
+			case side != "" && !yes:
+				return cli.Usagef("what only the other side has will be lost: say --yes")
+			}
+			var pruned source.Pruned
+			err := a.withReader(c, args[0], func(ctx context.Context, g *grid.Grid) (err error) {
+				pruned, err = manage.ResumeReader(ctx, g, args[0], source.Owner(keep))
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			if pruned.Rows > 0 {
+				a.Notef("rows without an entry that were deleted: %d", pruned.Rows)
+			}
+			if len(pruned.Skipped) > 0 {
+				a.Notef("warning: these tables are loaded on a miss, so their newer rows stay: %s", cli.Printable(strings.Join(pruned.Skipped, ", ")))
+			}
+			a.Notef("reader %s is up to date", args[0])
+			return nil
+		},
+	}
+	c.Flags().StringVar(&keep, "keep", "", "the side that wins where tables of the grid differ from their spaces: database or grid")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm --keep")
+	return c
+}

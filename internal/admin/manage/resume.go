@@ -1,0 +1,147 @@
+package manage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backup"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+)
+
+func resumeSink(ctx context.Context, g *grid.Grid, name string) error {
+	if err := g.AlterSink(ctx, name, grid.SinkAlteration{Paused: new(false)}); err != nil {
+		return err
+	}
+	return AwaitCatchUp(ctx, g, name)
+}
+
+// AwaitCatchUp blocks until a resumed sink of a restored grid has caught up from the backup, or returns what is in the way.
+// The catch-up goes on if ctx ends first. For any other sink it returns nil at once.
+func AwaitCatchUp(ctx context.Context, g *grid.Grid, name string) error {
+	sinks := g.Router().State().Sinks
+	at := slices.IndexFunc(sinks, func(s cluster.Sink) bool { return s.Name == name })
+	if at < 0 {
+		return nil
+	}
+	var problem string
+	err := awaitPending(ctx, g, func(p *backup.Pending) bool {
+		problem = p.Sinks[sinks[at].ID]
+		return problem != "" || !p.HasSink(sinks[at].ID)
+	})
+	if err != nil {
+		return fmt.Errorf("sink %s is resumed, and is still catching up from the backup: %w", name, err)
+	}
+	if problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
+
+// ResumeReader resumes a reader of a restored grid, and blocks until it is up to date. keep is the side that wins where the tables
+// that the grid owns differ from their spaces. If it is empty, those tables catch up, and the call fails if they are newer.
+func ResumeReader(ctx context.Context, g *grid.Grid, name string, keep source.Owner) (pruned source.Pruned, err error) {
+	if err := g.Router().Agree(ctx); err != nil {
+		return pruned, err
+	}
+	readers := g.Router().State().Readers
+	at := slices.IndexFunc(readers, func(r cluster.Reader) bool { return r.Name == name })
+	switch {
+	case at < 0:
+		return pruned, &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no reader %q", name), Hint: "spacegrid reader status lists the readers"}
+	case readers[at].Sink == 0:
+		_, err = askReader(ctx, g, source.DoResume, name)
+	case keep == source.OwnerDatabase:
+		err = keepDatabase(ctx, g, &readers[at])
+	case keep == source.OwnerGrid:
+		pruned, err = keepGrid(ctx, g, name)
+	default:
+		err = resumeSink(ctx, g, name)
+	}
+	if err != nil {
+		return pruned, err
+	}
+	return pruned, g.WaitReader(ctx, name)
+}
+
+func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
+	pending, err := pendingOf(ctx, g)
+	if err != nil {
+		return err
+	}
+	if !pending.HasSink(r.Sink) {
+		return &space.Error{
+			Code: space.CodeConflict, Detail: "reader " + r.Name + " is not paused, so its spaces may have writes that the tables lack",
+			Hint: "nothing was changed; spacegrid reader resume " + r.Name + " waits for it, and spacegrid reader verify compares both sides",
+		}
+	}
+	if _, err := askReader(ctx, g, source.DoReload, r.Name); err != nil {
+		return err
+	}
+	if err := awaitPending(ctx, g, func(p *backup.Pending) bool { return !p.HasSink(r.Sink) }); err != nil {
+		return fmt.Errorf("reader %s is still emptying its spaces (spacegrid reader resume %[1]s waits for it): %w", r.Name, err)
+	}
+	return resumeSink(ctx, g, r.Name)
+}
+
+func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pruned, err error) {
+	if err := g.ResyncSink(ctx, name); err != nil {
+		return pruned, err
+	}
+	if err := resumeSink(ctx, g, name); err != nil {
+		return pruned, err
+	}
+	if err := g.FlushSink(ctx, name); err != nil {
+		return pruned, err
+	}
+	answer, err := askReader(ctx, g, source.DoPrune, name)
+	if err != nil {
+		return pruned, err
+	}
+	return pruned, errors.Join(json.Unmarshal(answer, &pruned), g.FlushSink(ctx, name))
+}
+
+func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {
+	request, err := json.Marshal(source.ResumeRequest{Do: do, Reader: name})
+	if err != nil {
+		return nil, fmt.Errorf("ask about a reader: %w", err)
+	}
+	return operate(ctx, g, request)
+}
+
+// pendingOf returns what has been waiting since a restore. Members of older releases refuse the request, and have nothing.
+func pendingOf(ctx context.Context, g *grid.Grid) (*backup.Pending, error) {
+	request, err := json.Marshal(schedule.Request{Do: schedule.DoPending})
+	if err != nil {
+		return nil, fmt.Errorf("ask about a restore: %w", err)
+	}
+	var pending backup.Pending
+	switch answer, err := operate(ctx, g, request); {
+	case errors.Is(err, grid.ErrNotFound), errors.Is(err, grid.ErrInvalid), errors.Is(err, grid.ErrDenied):
+		return &pending, nil
+	case err != nil:
+		return nil, err
+	default:
+		return &pending, json.Unmarshal(answer, &pending)
+	}
+}
+
+// awaitPending blocks until what has been waiting since a restore meets a condition.
+func awaitPending(ctx context.Context, g *grid.Grid, met func(*backup.Pending) bool) error {
+	for {
+		pending, err := pendingOf(ctx, g)
+		if err == nil && met(pending) || err != nil && !errors.Is(err, grid.ErrUnavailable) {
+			return err
+		}
+		if !backoff.Pause(ctx, backupPoll) {
+			return ctx.Err()
+		}
+	}
+}
