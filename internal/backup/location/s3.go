@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5" //nolint:gosec // S3 defines Content-MD5; it detects damage, and protects nothing
+	"crypto/md5" //nolint:gosec // for the header Content-MD5, which only detects damage
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"

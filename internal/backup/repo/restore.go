@@ -57,7 +57,7 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	}
 	cut := newCutter(x.index, to.UnixNano(), x.add)
 	if err == nil {
-		err = r.cutLog(ctx, cut, from.Log, span.Last, func(h *Head) error { return x.passed(ctx, h, to) })
+		err = r.cutLog(ctx, cut, span, from, func(h *Head) error { return x.passed(ctx, h, to) })
 	}
 	if err == nil {
 		err = errors.Join(x.flush(ctx), x.updateAccount())
@@ -74,17 +74,18 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	return to, x.end(backup.Point{Cluster: head.Cluster, Head: head.Number, At: to}, forksOf(cut, x.index), now)
 }
 
-// cutLog passes the log objects from first on to a cutter until its time is reached, and finishes it. It calls passed after
-// each object. If last is below first, the snapshot has no log.
-func (r *Repository) cutLog(ctx context.Context, cut *cutter, first, last uint64, passed func(*Head) error) error {
-	if last < first {
+// cutLog passes the log objects after a snapshot to a cutter until its time is reached, and finishes it. It calls passed
+// after each object.
+func (r *Repository) cutLog(ctx context.Context, cut *cutter, span *Span, from Snapshot, passed func(*Head) error) error {
+	if span.Last < from.Log {
 		return cut.finish()
 	}
-	for o, err := range r.logs(ctx, first, last) {
+	latest := cut.to == span.Until.UnixNano() // several marks have that time if the clock has gone back
+	for o, err := range r.logs(ctx, from.Log, span.Last) {
 		if err != nil {
 			return err
 		}
-		done := o.Mark != nil && o.Mark.At.UnixNano() >= cut.to
+		done := o.Mark != nil && o.Mark.At.UnixNano() >= cut.to && (!latest || o.Number == span.Last)
 		if err = cut.object(&o.Head, o.sections); err == nil && done {
 			err = cut.finish()
 		}
@@ -95,7 +96,7 @@ func (r *Repository) cutLog(ctx context.Context, cut *cutter, first, last uint64
 			return err
 		}
 	}
-	return r.damaged(logName(last), "does not reach the time that the catalog names")
+	return r.damaged(logName(span.Last), "does not reach the time that the catalog names")
 }
 
 // replay writes the changes that a cutter emits into a store that holds a snapshot.
