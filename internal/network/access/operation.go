@@ -13,7 +13,8 @@ type OpRule struct {
 }
 
 // OpRules has a row for every operation that a client may send. A claim is settled by its token
-// alone, which says nothing of the key: so claims take a right on the whole space.
+// alone, which says nothing of the key: so claims take a right on the whole space. The exception is
+// TaskSpace, which all units share: see Keyed, and tasks.go in package guard.
 var OpRules = [256]OpRule{
 	space.OpRead: {Read, true}, space.OpCheck: {Read, true}, space.OpCheckValue: {Read, true},
 	space.OpReadMatch: {Read, false}, space.OpCheckMatch: {Read, false},
@@ -30,6 +31,11 @@ var OpRules = [256]OpRule{
 	space.OpRespond: {Right: LoggedIn}, space.OpPrepare: {Right: LoggedIn}, space.OpDecide: {Right: LoggedIn},
 	space.OpFinish: {Right: LoggedIn}, space.OpStep: {Right: LoggedIn}, space.OpLock: {Right: LoggedIn},
 	space.OpCancel: {Right: LoggedIn},
+}
+
+// Keyed reports whether a rule with a key prefix will do for an operation on a space.
+func Keyed(code space.OpCode, spaceName string) bool {
+	return OpRules[code].Keyed || code == space.OpClaim && spaceName == TaskSpace
 }
 
 // Spaces knows the spaces by their numbers.
@@ -68,7 +74,7 @@ func (c *Checker) Ops(ops []space.Op) error {
 		case !rule.Right.IsLevel():
 			err = c.who.Check(Need{Right: rule.Right})
 		case o.Space == c.id && rule.Right <= c.whole:
-		case rule.Keyed:
+		case rule.Keyed, o.Code == space.OpClaim && Keyed(o.Code, c.nameOf(o.Space)):
 			err = c.Key(rule.Right, o.Space, o.Key)
 		default:
 			err = c.Key(rule.Right, o.Space, nil)
@@ -78,6 +84,14 @@ func (c *Checker) Ops(ops []space.Op) error {
 		}
 	}
 	return nil
+}
+
+// nameOf returns the name of a space, or "" if there is none.
+func (c *Checker) nameOf(id space.ID) string {
+	if def, ok := c.spaces.SpaceByID(id); ok {
+		return def.Name
+	}
+	return ""
 }
 
 // structureRight returns the level that an encoded request for a structure needs.

@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -40,12 +41,13 @@ const (
 	// systemSpaces begins the names of the spaces in which units keep their books. Only a
 	// pattern that begins so covers them.
 	systemSpaces = "spacegrid."
-	// AnswerSpace has the answers to calls with a request id, of all users.
+	// AnswerSpace has the answers to requests with an id, of all users, and the entries that those returned. A level
+	// on it counts only together with Grant.
 	AnswerSpace = systemSpaces + "answers"
 	// unitSpace has the declarations of units. Monitor includes reading it, and Operate owning it.
 	unitSpace = systemSpaces + "units"
-	// taskSpace has the state of schedules. Operate includes writing it.
-	taskSpace = systemSpaces + "tasks"
+	// TaskSpace has the state of schedules and watches. Operate includes writing it.
+	TaskSpace = systemSpaces + "tasks"
 	// FunctionSpace has the libraries of the Redis port's functions. Operate includes writing it.
 	FunctionSpace = systemSpaces + "functions"
 
@@ -167,12 +169,20 @@ func (n Need) String() string {
 
 // Allow reports whether a user with these rules has what is needed.
 func (rules Rules) Allow(n Need) bool {
+	if n.Right.IsLevel() && rules.barred(n.Name) {
+		return false
+	}
 	for i := range rules {
 		if rules[i].allows(&n) {
 			return true
 		}
 	}
 	return n.Right == Anyone || n.Right == LoggedIn
+}
+
+// barred reports whether the levels on a space are without effect.
+func (rules Rules) barred(space string) bool {
+	return space == AnswerSpace && !slices.Contains(rules, Rule{Right: Grant})
 }
 
 func (r *Rule) allows(n *Need) bool {
@@ -196,7 +206,7 @@ func (r *Rule) impliedLevel(space string) Right {
 	switch {
 	case r.Right == Operate && space == unitSpace:
 		return Own
-	case r.Right == Operate && (space == taskSpace || space == FunctionSpace):
+	case r.Right == Operate && (space == TaskSpace || space == FunctionSpace):
 		return Write
 	case r.Right == Monitor && space == unitSpace:
 		return Read
@@ -206,6 +216,14 @@ func (r *Rule) impliedLevel(space string) Right {
 
 // Whole returns the highest level that holds for every key of a space, 0 if none does.
 func (rules Rules) Whole(space string) (level Right) {
+	if rules.barred(space) {
+		return 0
+	}
+	return rules.named(space)
+}
+
+// named returns the highest level that the rules name for every key of a space.
+func (rules Rules) named(space string) (level Right) {
 	for i := range rules {
 		level = max(level, rules[i].impliedLevel(space))
 		if r := &rules[i]; r.Right.IsLevel() && r.Prefix == "" && r.Names(space) {

@@ -135,10 +135,13 @@ func (w *Who) May(n Need) error {
 	if n.Right == 0 {
 		return errNoRow
 	}
-	if !p.Rules.Allow(n) {
-		return w.lacks(n.String())
+	switch {
+	case p.Rules.Allow(n):
+		return nil
+	case n.Right.IsLevel() && p.Rules.barred(n.Name):
+		return w.lacks("grant, which the use of " + AnswerSpace + " also takes")
 	}
-	return nil
+	return w.lacks(n.String())
 }
 
 func (w *Who) lacks(what string) error {

@@ -23,7 +23,9 @@ func (d *Dispatcher) admit(ctx context.Context, c *call) Reply {
 		if err := who.Check(access.Need{Right: access.Call, Name: c.unit}); err != nil {
 			return replyOf(err)
 		}
-		c.id = who.User() + "/" + c.id // or one user could get another's answer by guessing an id
+		if !who.Pass().Rules.RunsUnitOf(c.id) {
+			c.id = who.User() + "/" + c.id // or one user could get another's answer by guessing an id
+		}
 	}
 	service, ok := strings.CutPrefix(c.handler, servicePrefix)
 	if !ok {

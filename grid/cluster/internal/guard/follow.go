@@ -61,8 +61,13 @@ func (c caller) viewOf(ctx context.Context, id space.ID) (*view, error) {
 			return nil, err
 		}
 	}
-	for _, r := range c.Pass().Rules {
-		if r.Right.IsLevel() && (id == 0 || r.Names(v.names[id])) {
+	rules := c.Pass().Rules
+	readsAnswers := rules.Allow(access.Need{Right: access.Read, Name: access.AnswerSpace, Some: true})
+	if readsAnswers && (id == 0 || v.names[id] == access.AnswerSpace) {
+		v.rules = append(v.rules, access.Rule{Right: access.Grant}) // that space takes it too
+	}
+	for _, r := range rules {
+		if r.Right.IsLevel() && (id == 0 || r.Names(v.names[id])) && (readsAnswers || r.Name != access.AnswerSpace) {
 			v.rules = append(v.rules, access.Rule{Right: access.Read, Name: cmp.Or(v.names[id], r.Name), Prefix: r.Prefix})
 		}
 	}
@@ -71,7 +76,7 @@ func (c caller) viewOf(ctx context.Context, id space.ID) (*view, error) {
 
 func (v *view) holds() error {
 	for _, r := range v.rules {
-		need := access.Need{Right: access.Read, Name: r.Name}
+		need := access.Need{Right: r.Right, Name: r.Name}
 		if r.Prefix != "" {
 			need.Key = []byte(r.Prefix)
 		}

@@ -67,11 +67,10 @@ func (c caller) ops(ops []space.Op) error {
 }
 
 // requestID returns the id under which the answer to a call is kept. Each user has ids of its
-// own, so that nobody gets another's answer by guessing. Who may write the answers anyway shares
-// those of the members: a job that moves between a member and a worker keeps its ids. So does a
-// worker that may run the unit, because a retried call of a service may run on it or on a member.
+// own, so that nobody gets another's answer by guessing. Workers share those of the members, except
+// for ids that have the form of a user's.
 func (c caller) requestID(unit, id string) string {
-	if id == "" || c.Pass().Rules.Allow(access.Need{Right: access.Run, Name: unit}) || c.Pass().Rules.Whole(access.AnswerSpace) >= access.Write {
+	if id == "" || id[0] != 0 && c.Pass().Rules.ShareRequestID(unit, id) {
 		return id
 	}
 	return fmt.Sprintf("\x00%s\x00%x", c.User(), sha256.Sum256([]byte(id)))

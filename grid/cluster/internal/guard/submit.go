@@ -24,6 +24,9 @@ func (s *service) Submit(ctx context.Context, g control.GroupID, subs []rpc.Subm
 		if outs[i].Err = s.admit(ctx, &check, sub.Command, &c); outs[i].Err != nil {
 			continue
 		}
+		if outs[i].Err = s.confineToOwnTasks(ctx, &sub, &c); outs[i].Err != nil {
+			continue
+		}
 		if len(c.Ops) == 1 && c.Ops[0].Wait > 0 {
 			c.Ops[0].Target = s.Owner()
 			sub.Command, waiting = c.Append(nil), append(waiting, newWaiter(sub.Partition, &c))
@@ -56,11 +59,11 @@ func (s *service) admit(ctx context.Context, check *access.Checker, command []by
 			return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a command holds entries for %v and waits for %v at most", router.TxnTime, router.MaxRound)}
 		}
 	}
-	err := check.Ops(c.Ops)
+	err := check.Ops(s.withoutTaskTokens(c.Ops))
 	if errors.Is(err, space.ErrNoSpace) {
 		if err = s.meet(ctx, newest); err == nil {
 			*check = s.checker()
-			err = check.Ops(c.Ops)
+			err = check.Ops(s.withoutTaskTokens(c.Ops))
 		}
 	}
 	return err

@@ -56,9 +56,8 @@ func (g *Guard) Refused(waiters iter.Seq[space.Waiter]) (places []uint64) {
 		if !ok || w.Owner == 0 {
 			continue
 		}
-		rule := access.OpRules[w.Code]
-		need := access.Need{Right: rule.Right, Name: def.Name}
-		if rule.Keyed {
+		need := access.Need{Right: access.OpRules[w.Code].Right, Name: def.Name}
+		if access.Keyed(w.Code, def.Name) {
 			need.Key = w.Key
 		}
 		if !g.gate.RulesOf(w.Owner).Allow(need) {
