@@ -77,6 +77,9 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"reader-behind reader stock":                      func(_ *View, m *Member) { m.sample.Readers[0].RetainedBytes = readerRetained },
 		"reader-refused reader stock":                     func(_ *View, m *Member) { m.sample.Readers[0].DeadLetters = 1 },
 		"reader-reloaded reader stock":                    func(_ *View, m *Member) { m.sample.Readers[0].Reloaded = "the slot is gone" },
+		"query-partial unit shop": func(_ *View, m *Member) {
+			m.sample.Partial = []PartialQuery{{Unit: "shop", Function: "handler sell", Space: "orders"}}
+		},
 		"sink-paused sink shop": func(v *View, m *Member) {
 			v.Sinks[0].Paused, m.sample.Sinks[0].Alarms = true, []string{"away", "behind"}
 		},

@@ -35,6 +35,8 @@ type Sample struct {
 	Admission *admission.Status `json:"admission,omitempty"`
 	// ApplyError says why the file of --apply is not in force. It is empty if it is.
 	ApplyError string `json:"apply_error,omitempty"`
+	// Partial has the recent partial queries of the member and its workers.
+	Partial []PartialQuery `json:"partial,omitempty"`
 	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".
 	Foreign []string `json:"foreign,omitempty"`
 	// Emptied are the voters that have returned without data, if some group has no majority without them.
