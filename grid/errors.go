@@ -43,11 +43,22 @@ var ErrCrossPartition = errors.New("grid: the keys of one atomic batch lie in se
 // errUnformed is returned by calls that need the partition count before the member knows it.
 var errUnformed = handle.ErrUnformed
 
+// errNoGrid is returned by what is used with the nil that processingunit.Unit.Grid returns before the deployment.
+var errNoGrid = &space.Error{
+	Code: space.CodeInvalid, Detail: "the grid is nil, as that of a unit is until it is deployed",
+	Hint: "nothing was done; declare what the unit uses with package processingunit, and use it in the unit's functions",
+}
+
 // ErrClosed is returned by operations on a Grid after Close.
 var ErrClosed = cluster.ErrRouterClosed
 
 // HandlerError is the error with which a handler rejected a request: see [Handler].
 type HandlerError = cluster.HandlerError
+
+// ErrServiceInterrupted means that a service which is not idempotent has returned a transient error of the grid,
+// such as ErrUnavailable or ErrLoading. The call may succeed after a pause. What the service did before the error is
+// not undone, so it is a *HandlerError and does not match ErrUnavailable.
+var ErrServiceInterrupted = handle.ErrServiceInterrupted
 
 // ErrPartial is returned, together with the changed entries, when a change by filter succeeded in
 // some partitions and another one rejected it or was unreachable. Its text gives the reason. A

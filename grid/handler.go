@@ -19,8 +19,9 @@ import (
 // Handlers use optimistic concurrency control. What Serve reads through tx is validated at commit,
 // and its writes commit in the same log record as its response. If something that it read has
 // changed, Serve is run again, so it must have no side effects except through tx. An error rejects
-// the request without effect. So does a panic, which is logged. Returning ErrUnknownHandler means
-// that the handler is gone; the caller sees it as if the handler had not been found.
+// the request without effect. So does a panic, which is logged. If the error is a transient one of the
+// grid, such as ErrLoading or ErrStale, the caller gets ErrUnavailable instead of a *HandlerError. Returning
+// ErrUnknownHandler means that the handler is gone; the caller sees it as if the handler had not been found.
 //
 // A run may see an inconsistent set of entries. The caller never sees the outcome of such a run,
 // because the reads behind an error or a panic are validated too.
@@ -141,12 +142,15 @@ func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
 
 // Call sends a request to a unit's handler on a member that holds the key's partition, and returns the
 // response. The handler's transaction takes effect exactly once, even if the request is retried. If
-// the handler rejects the request, the error is a *HandlerError. ErrLineFull means that too many
-// calls are queued for the same entry.
+// the handler rejects the request, the error is a *HandlerError, and if it returns a transient error of
+// the grid, ErrUnavailable. ErrLineFull means that too many calls are queued for the same entry.
 //
 // With an empty key it calls a service, which runs at most once on any instance: see
 // processingunit.Service.
 func (g *Grid) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
+	if g == nil {
+		return nil, errNoGrid
+	}
 	if len(key) == 0 {
 		return g.callService(ctx, "", unit, handler, request)
 	}

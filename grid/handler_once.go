@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -42,6 +43,9 @@ type dedupRecord struct {
 // rejected with the code "id-reused". An id has 1 to 4096 bytes. CallOnce needs a grid at level 3,
 // and returns ErrInvalid below that.
 func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, request []byte) ([]byte, error) {
+	if g == nil {
+		return nil, errNoGrid
+	}
 	if len(key) == 0 && id != "" {
 		return g.callService(ctx, id, unit, handler, request)
 	}
@@ -104,7 +108,7 @@ func (a *dedupRecord) refuse(err error) (meant bool) {
 	refusal := refusalOf(err)
 	a.Response, a.Refused, a.Code, a.Message = nil, true, refusal.Code, refusal.Message
 	_, meant = errors.AsType[*HandlerError](err)
-	return meant && refusal.Code != codePanic
+	return meant && refusal.Code != codePanic && router.TransientCode(err) == ""
 }
 
 // appendTo appends the operations that return the outcome to the caller: see responseOf in package handle.

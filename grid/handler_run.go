@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -55,6 +56,9 @@ func respond(response []byte) space.Op {
 
 // refusalOf converts a handler's error into the error that the caller receives.
 func refusalOf(err error) *HandlerError {
+	if code := router.TransientCode(err); code != "" {
+		return &HandlerError{Code: code, Message: err.Error()}
+	}
 	refusal, ok := errors.AsType[*HandlerError](err)
 	switch {
 	case !ok:
@@ -101,13 +105,17 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 	case late:
 		<-tx.ctx.Done() // let the timeout reach the caller first
 		tx.broken = errAbandoned
+	case errors.Is(tx.broken, ErrLoading):
+		h.task.FailTransiently(tx.broken)
 	case tx.broken != nil:
 	case err == nil:
 		h.task.Count(hosting.OK)
 	case errors.Is(err, ErrUnknownHandler):
 		tx.broken = ErrUnknownHandler
+	case router.TransientCode(err) != "":
+		h.task.FailTransiently(err)
 	case !refused:
-		h.task.Count(hosting.Failed)
+		h.task.Fail(err)
 	case refusal.Code != codePanic:
 		h.task.Count(hosting.Refused)
 	}

@@ -67,6 +67,9 @@ func (g *Grid) TryLock(ctx context.Context, name string, o LockOptions) (*Lock, 
 }
 
 func (g *Grid) acquireLock(ctx context.Context, name string, o LockOptions, try bool) (*Lock, error) {
+	if g == nil {
+		return nil, errNoGrid
+	}
 	if o.Value == "" {
 		o.Value = processName()
 	}
@@ -106,6 +109,9 @@ func (g *Grid) Unlock(ctx context.Context, name, id string) error {
 
 // LockHolders returns the LockOptions.Value of each holder of a lock, oldest first.
 func (g *Grid) LockHolders(ctx context.Context, name string) ([]string, error) {
+	if g == nil {
+		return nil, errNoGrid
+	}
 	return g.lockClient().Holders(ctx, name)
 }
 

@@ -62,6 +62,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	g.host.SetPubSub(m.Node.PubSub())
 	g.router = handlerGuard{meteredRoutes{viewRoutes{g.router, g.views}, &m.Node.Monitor().Embedded}}
 	g.initHandle()
+	m.Node.Monitor().Extend(g.samplePartialQueries)
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

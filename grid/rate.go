@@ -42,6 +42,9 @@ type Allowance struct {
 // state once its bucket is full. Allow needs a grid at level 10 and, in a secured grid, the right
 // write:spacegrid.rates, or that right for a prefix of the key.
 func (g *Grid) Allow(ctx context.Context, key string, r Rate, n int) (Allowance, error) {
+	if g == nil {
+		return Allowance{}, errNoGrid
+	}
 	interval, err := r.interval(n)
 	if err != nil {
 		return Allowance{}, err

@@ -11,8 +11,10 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
@@ -171,6 +173,9 @@ var errScatterWrites = errors.New("grid: the scatter writes")
 
 // gather passes results that together cover every partition once to take, until that returns false.
 func (s *scatterCall) gather(ctx context.Context, take func(scatter.Result) bool) error {
+	if s.g == nil {
+		return errNoGrid
+	}
 	if err := cmp.Or(s.g.handle.CheckCall(scatter.ReadKey()), access.From(ctx).Ended()); err != nil {
 		return err
 	}
@@ -212,7 +217,7 @@ func (s *scatterCall) fanOut(ctx context.Context, work func(context.Context, []s
 	covered, effect := make([]bool, partial.partitions), false
 	for o := range out {
 		effect = effect || o.err == nil || errors.Is(o.err, ErrIndeterminate)
-		switch {
+		switch _, returned := errors.AsType[*dispatch.TransientError](o.err); {
 		case o.err == nil:
 			for _, p := range o.Partitions {
 				covered[p] = true
@@ -220,7 +225,7 @@ func (s *scatterCall) fanOut(ctx context.Context, work func(context.Context, []s
 			if !take(o.Result) {
 				return nil
 			}
-		case !s.writes && (!errors.Is(o.err, ErrUnavailable) || errors.Is(o.err, ErrClosed)):
+		case !s.writes && (returned || !errors.Is(o.err, ErrUnavailable) || errors.Is(o.err, ErrClosed)):
 			return o.err
 		case partial.cause == nil:
 			partial.cause = o.err
@@ -267,7 +272,7 @@ func (s *scatterCall) read(ctx context.Context, left []space.PartitionID, out ch
 func (s *scatterCall) ask(ctx context.Context, at space.PartitionID, q *scatter.Request) (scatter.Answer, error) {
 	b, err := s.g.router.Scatter(ctx, cluster.Invocation{Partition: at, Unit: s.unit, Handler: s.name, Body: s.request, Scatter: q.Append(nil)})
 	if err != nil {
-		return scatter.Answer{}, err
+		return scatter.Answer{}, router.CallerError(err)
 	}
 	a, err := scatter.ParseAnswer(b)
 	switch {

@@ -64,6 +64,9 @@ func (s structureRef) run(ctx context.Context, op space.Op) (_ space.Result, err
 }
 
 func (s structureRef) spaceID(ctx context.Context) (space.ID, error) {
+	if s.g == nil {
+		return 0, errNoGrid
+	}
 	if def, ok := s.g.router.State().Space(s.space); ok {
 		return def.ID, nil
 	}

@@ -65,6 +65,8 @@ type Tx struct {
 	scope hosting.Run
 	// partial names the spaces of AllowPartialQuery.
 	partial []string
+	// memoryOnly names those of AllowMemoryOnlyQuery.
+	memoryOnly []string
 	// queueState is the per-key queue state of Transact.
 	queueState txQueueState
 	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.

@@ -23,6 +23,9 @@ import (
 // filter must fix it to a value in that partition; otherwise the error is ErrCrossPartition. If it
 // has none, matches in other partitions are missed, and the member logs a warning unless
 // [Tx.AllowPartialQuery] was called.
+//
+// In a space whose rows are loaded on a miss, Query finds only the entries in memory: see
+// [Tx.AllowMemoryOnlyQuery].
 func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
 	def, err := tx.definition(spaceName)
 	if err != nil {
@@ -64,6 +67,9 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	}
 	if v, ok := tx.view.(*partView); ok {
 		return v.query(tx.ctx, def, tmpl, condition, one)
+	}
+	if def.Source.OnMiss {
+		tx.noteMemoryOnly(def)
 	}
 	passes := func(x *txEntry) bool {
 		return x.present && space.MatchesBoth(tmpl, condition, x.entry.Kind, x.entry.Value)

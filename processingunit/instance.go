@@ -130,7 +130,9 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 	for _, s := range parts.services {
 		task := host.Task(u.name, hosting.Service, s.name, c.Logger)
 		spec.Services[s.name] = dispatch.Service{
-			Idempotent: s.idempotent, Serve: func(ctx context.Context, request []byte) dispatch.Reply { return s.serve(ctx, task, request) },
+			Idempotent: s.idempotent, Serve: func(ctx context.Context, request []byte) dispatch.Reply {
+				return s.serve(ctx, host.Dispatcher(), task, request)
+			},
 		}
 	}
 	routes := map[string]http.Handler{}

@@ -30,8 +30,9 @@ type inHandler struct{}
 
 // Handle adds the method's handler to its unit. serve runs as one transaction and may be run
 // several times, so it must have no side effects except through tx. Any error rejects the request
-// without effect. Handle panics if u's name is not m.Unit, or if Request has no routing or key
-// field.
+// without effect. A transient error of the grid, such as grid.ErrLoading, reaches the caller as
+// grid.ErrUnavailable, and any other as a *grid.HandlerError. Handle panics if u's name is not m.Unit, or
+// if Request has no routing or key field.
 func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
 	m.handle(u, serve, false)
 }

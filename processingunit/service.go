@@ -55,7 +55,9 @@ func (s Service[Request, Response]) Handle(u *Unit, serve func(ctx context.Conte
 // the outcome is known or ctx ends (10 seconds if it has no deadline). The errors are:
 //
 //   - a *grid.HandlerError if the handler returned an error or panicked;
-//   - grid.ErrUnavailable if it is safe to retry, as when the unit's queue is full;
+//   - grid.ErrUnavailable if it is safe to retry, as when the unit's queue is full, or when an Idempotent
+//     service has returned a transient error of the grid;
+//   - grid.ErrServiceInterrupted, a *grid.HandlerError, if another service has returned such an error;
 //   - grid.ErrIndeterminate if the call may have taken effect: its instance failed, or it timed out;
 //   - grid.ErrUnknownHandler if no instance has the service;
 //   - grid.ErrInvalid if ctx is that of a method's handler.
@@ -95,8 +97,9 @@ type service struct {
 }
 
 // serve runs one call, and records its outcome in task.
-func (s *service) serve(ctx context.Context, task *hosting.Task, request []byte) (reply dispatch.Reply) {
+func (s *service) serve(ctx context.Context, d *dispatch.Dispatcher, task *hosting.Task, request []byte) (reply dispatch.Reply) {
 	begun, result := task.Begin(), hosting.Panicked
+	var err error
 	inTime := context.AfterFunc(ctx, func() {
 		if task.Abandon(); errors.Is(context.Cause(ctx), dispatch.ErrTimeout) {
 			task.Report(hosting.TimedOut, "a service has run out of time and is abandoned")
@@ -108,23 +111,33 @@ func (s *service) serve(ctx context.Context, task *hosting.Task, request []byte)
 			reply = dispatch.Reply{Status: dispatch.Refused, Code: "panic", Body: fmt.Appendf(nil, "%s has panicked: %v (the log of its instance has the stack)", task, r)}
 		}
 		abandoned := !inTime()
-		if task.End(begun, abandoned); !abandoned {
+		switch task.End(begun, abandoned); {
+		case abandoned:
+		case result == hosting.Failed:
+			task.Fail(err)
+		case result == hosting.Transient:
+			task.FailTransiently(err)
+		default:
 			task.Count(result)
 		}
 	}()
-	response, err := s.code(ctx, request)
+	response, err := s.code(hosting.WithTask(ctx, task), request)
 	if err == nil {
 		result = hosting.OK
 		return dispatch.Reply{Body: response}
 	}
 	result, reply = hosting.Failed, dispatch.Reply{Status: dispatch.Refused, Body: []byte(err.Error())}
+	transient := d.TransientCode(err)
 	switch refusal, refused := errors.AsType[*grid.HandlerError](err); {
 	case errors.Is(err, grid.ErrIndeterminate):
 		reply.Status = dispatch.Indeterminate
+	case transient != "" && s.idempotent:
+		result, reply.Status, reply.Code = hosting.Transient, dispatch.Unavailable, transient
+	case transient != "": // it may have had effects before, which a caller's retry of ErrUnavailable would repeat
+		result, reply.Code = hosting.Transient, dispatch.CodeInterrupted
+		reply.Body = append(reply.Body, " (the service was interrupted, and what it did before is not undone: retry after a pause if that may be repeated)"...)
 	case refused:
 		result, reply.Code = hosting.Refused, refusal.Code
-	case errors.Is(err, grid.ErrUnavailable) && s.idempotent: // another service may have had effects before
-		reply.Status = dispatch.Unavailable
 	}
 	return reply
 }

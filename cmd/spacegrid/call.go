@@ -75,6 +75,9 @@ func (a *app) showResponse(response []byte, err error) error {
 	switch {
 	case errors.Is(err, grid.ErrPartial): // a refusal in it does not mean that nothing has changed
 		return err
+	case errors.Is(err, grid.ErrServiceInterrupted):
+		a.Notef("error: %s", cli.Printable(err.Error()))
+		return cli.Exit(cli.ExitUnavailable)
 	case refused && a.Flags.Output == cli.OutputJSON:
 		if err := a.JSON(map[string]string{"refusal": refusal.Code, "message": refusal.Message}); err != nil {
 			return err

@@ -26,6 +26,8 @@ func TestCall(t *testing.T) {
 		sum, _ := e.Field("n")
 		return sum, nil
 	})
+	processingunit.Handle(u, "load", func(context.Context, *grid.Txn, int) (any, error) { return nil, grid.ErrLoading })
+	processingunit.Service[int, any]{Unit: "shop", Name: "charge"}.Handle(u, func(context.Context, int) (any, error) { return nil, grid.ErrStale })
 	if err := u.Deploy(t.Context(), g); err != nil {
 		t.Fatal(err)
 	}
@@ -36,11 +38,17 @@ func TestCall(t *testing.T) {
 		{"add k 2 --id a", "2\n", 0}, {"add k 2 --id a", "2\n", 0}, {"add k 2", "4\n", 0},
 		{"add k 2", "refused: full", 5}, {"add k 2 -o json", `"refusal":"full"`, 5},
 		{"add k {", "is not JSON", 2}, {"add k 1 --id=", "0 bytes", 2}, {"other k 1", "no such unit or handler", 3},
+		{"load k 1", "safe to retry", 6}, {"charge 1", "not undone", 6},
 	} {
 		var out strings.Builder
 		status := run(t.Context(), strings.Fields("--addr "+g.Node().Addr()+" call shop "+c.args), nil, &out, &out)
 		if status != c.status || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%s: status %d: %s", c.args, status, &out)
 		}
+	}
+	var out strings.Builder
+	status := run(t.Context(), []string{"--addr", g.Node().Addr(), "unit", "status", "shop"}, nil, &out, &out)
+	if _, last, _ := strings.Cut(out.String(), "LAST ERROR"); status != 0 || !strings.Contains(last, "space: loading") || strings.Contains(last, "full") {
+		t.Errorf("unit status: status %d: %s", status, &out)
 	}
 }

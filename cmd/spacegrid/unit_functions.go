@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -86,6 +87,16 @@ func functionTable(functions []dispatch.Function) *cli.Table {
 			mean, slowest = fmt.Sprintf("%.2fms", f.Mean), fmt.Sprintf("%.2fms", f.P99)
 		}
 		t.Add(f.Kind, f.Name, fmt.Sprintf("%.1f", f.Rate), mean, slowest, fmt.Sprintf("%.1f", f.ErrorRate), f.Runs, f.Refused, f.Errors, f.Undone)
+	}
+	return t
+}
+
+func lastErrorTable(functions []dispatch.Function) *cli.Table {
+	t := &cli.Table{Header: []string{"KIND", "FUNCTION", "TIME", "INSTANCE", "LAST ERROR"}}
+	for _, f := range functions {
+		if e := f.LastError; e != nil {
+			t.Add(f.Kind, f.Name, e.At.Local().Format(time.DateTime), e.Instance, e.Error)
+		}
 	}
 	return t
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // spaceCall calls a handler of a processing unit. An empty key calls a service. The request and the
@@ -39,12 +40,19 @@ func spaceCall(cs *connState, c Command) {
 		}
 	}
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
+	transient, returned := errors.AsType[*dispatch.TransientError](err)
 	switch {
 	case err == nil:
 		cs.out.Bulk(text)
 	case errors.Is(err, grid.ErrPartial): // the usual first word, and the partitions that are missing
 		word, _, _ := strings.Cut(errorText(err), " ")
 		cs.error(word + " " + err.Error())
+	case returned && transient.Loading:
+		cs.error("LOADING " + err.Error())
+	case returned:
+		cs.error("TRYAGAIN " + err.Error())
+	case errors.Is(err, grid.ErrServiceInterrupted): // clients repeat a command after TRYAGAIN by themselves
+		cs.error("INTERRUPTED " + err.Error())
 	case refused:
 		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
 	case errors.Is(err, grid.ErrUnknownHandler) && len(key) == 0:

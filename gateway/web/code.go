@@ -62,6 +62,7 @@ var (
 	codeProfiling     = Code{"E4020", "PROFILING", http.StatusConflict, true, "Another profile is being sampled in this process. None was taken.", "Try again when it has ended."}
 	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "Deploy the unit on every member."}
 	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request. A method then has no effect; a service keeps what it did before.", ""}
+	codeInterrupted   = Code{"E5003", "INTERRUPTED", http.StatusServiceUnavailable, true, "A transient error has ended a service that is not idempotent. It keeps what it did before.", "Repeat it after a pause, if that may be done twice."}
 )
 
 // Codes lists every code, in the order of their ids.
@@ -77,6 +78,6 @@ func Codes() []Code {
 		codeSubsLimit, codeNoSub,
 		codeUnavailable, codeIndeterminate, codeDraining, codeInternal, codePending, codeOverloaded, codeOverQuota,
 		codeProfiling,
-		codeNoHandler, codeRefused,
+		codeNoHandler, codeRefused, codeInterrupted,
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
@@ -54,7 +55,7 @@ func problem(c Code, message string) *Problem {
 	}
 	return &Problem{
 		Type: "/v1/errors/" + c.ID, Title: c.Means, Status: c.Status, Code: c.ID, Name: c.Name,
-		Message: clipText(message), Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID || c.ID == codePending.ID,
+		Message: clipText(message), Hint: c.Hint, Retryable: c.Retryable, Indeterminate: c.ID == codeIndeterminate.ID || c.ID == codePending.ID || c.ID == codeInterrupted.ID,
 	}
 }
 
@@ -85,6 +86,7 @@ func problemOf(err error) *Problem {
 	var p *Problem
 	var refused *space.Error
 	var handler *grid.HandlerError
+	var transient *dispatch.TransientError
 	var condition *form.ConditionError
 	var tooLong *http.MaxBytesError
 	switch {
@@ -100,6 +102,10 @@ func problemOf(err error) *Problem {
 		return problem(codeLogin, detail(err))
 	case errors.Is(err, grid.ErrDenied):
 		return problem(codeDenied, detail(err))
+	case errors.Is(err, grid.ErrServiceInterrupted):
+		return problem(codeInterrupted, detail(err))
+	case errors.As(err, &transient) && transient.Loading:
+		return problem(codeLoading, detail(err))
 	case errors.Is(err, grid.ErrUnavailable), errors.Is(err, grid.ErrClosed):
 		return problem(codeUnavailable, detail(err))
 	case errors.Is(err, grid.ErrSpaceConflict):

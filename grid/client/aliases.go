@@ -83,6 +83,10 @@ var (
 	ErrClosed         = rpc.ErrRouterClosed      // the Grid was closed, or its cluster was replaced
 	ErrPartial        = handle.ErrPartial        // a change by filter succeeded in some partitions only
 
+	// ErrServiceInterrupted means that a transient error has ended a service that is not idempotent. The call may
+	// succeed after a pause, but what the service did before is not undone.
+	ErrServiceInterrupted = handle.ErrServiceInterrupted
+
 	ErrLogin  = access.ErrLogin  // the user, password or token is missing, wrong or not valid any more
 	ErrDenied = access.ErrDenied // none of the user's rules allows the request
 )

@@ -20,7 +20,7 @@ func (h *Handle) complete(id space.ID) bool {
 	if !ok || !def.Archives() && !def.Source.OnMiss {
 		return true
 	}
-	h.warnMemoryOnly(def)
+	h.WarnMemoryOnly(def)
 	return false
 }
 

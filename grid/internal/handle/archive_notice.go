@@ -8,10 +8,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
-// warnMemoryOnly logs, once per space and handle, that a search skipped the archive. Iterators and
+// WarnMemoryOnly logs, once per space and handle, that a search skipped the archive. Iterators and
 // Redis replies cannot carry that warning. A remote handle has no logger, so it uses its units'
 // logger or the default one.
-func (h *Handle) warnMemoryOnly(def *space.Definition) {
+func (h *Handle) WarnMemoryOnly(def *space.Definition) {
 	if _, warned := h.hints.memoryOnlyWarned.LoadOrStore(def.ID, struct{}{}); !warned {
 		log := cmp.Or(h.Log, h.Host.Logger(), slog.Default())
 		if def.Source.OnMiss {

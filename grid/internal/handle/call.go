@@ -5,13 +5,18 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // MaxIDBytes limits a request id, which may be made of a key and some names.
 const MaxIDBytes = 4 * space.MaxKeyBytes
+
+// ErrServiceInterrupted is grid.ErrServiceInterrupted.
+var ErrServiceInterrupted error = &rpc.HandlerError{Code: dispatch.CodeInterrupted, Message: "grid: a transient error has interrupted the service"}
 
 // Call sends a request to a handler on the leader of the key's partition: see grid.Grid.Call.
 func (h *Handle) Call(ctx context.Context, unit, handler string, key, request []byte) ([]byte, error) {
@@ -87,7 +92,7 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 		err = reply.Err()
 	}
 	if err != nil {
-		return nil, err
+		return nil, router.CallerError(err)
 	}
 	last := reply.Results[len(reply.Results)-1]
 	switch {
@@ -98,7 +103,7 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 		if n := len(reply.Results); n > 1 && len(reply.Results[n-2].Entries) == 1 {
 			refusal.Code = string(reply.Results[n-2].Entries[0].Value)
 		}
-		return nil, refusal
+		return nil, router.CallerError(refusal)
 	}
 	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply aliases the deduplication record
 }

@@ -29,7 +29,7 @@ type partitionHints struct {
 	mu       sync.Mutex
 	byFilter map[string][]space.PartitionID
 
-	memoryOnlyWarned  sync.Map // of space.ID: see warnMemoryOnly
+	memoryOnlyWarned  sync.Map // of space.ID: see WarnMemoryOnly
 	textSamples       sync.Map // of space.ID to textSample
 	numericTextWarned sync.Map // of textField
 }

@@ -68,7 +68,7 @@ func (e *NotLeaderError) Error() string {
 type HandlerError struct {
 	Message string
 	// Code is what programs branch on, such as "sold-out"; it may be empty. The grid's own
-	// are "panic", "timeout" and "id-reused".
+	// are "panic", "timeout", "id-reused" and those that begin with "grid.".
 	Code string
 }
 

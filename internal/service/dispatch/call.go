@@ -168,6 +168,9 @@ func (d *Dispatcher) errorOf(r Reply) error {
 	case Refused:
 		return errs.Refusal(r.Code, text)
 	case Unavailable, statusDeclined:
+		if r.Code == CodeUnavailable || r.Code == CodeLoading {
+			return errs.Refusal(r.Code, text)
+		}
 		return &callError{text + " (it is safe to retry after a pause)", []error{errs.Unavailable}}
 	case statusUnknown: // without services, a call without a key was invalid
 		return &callError{text, []error{errs.UnknownHandler, space.ErrInvalid}}

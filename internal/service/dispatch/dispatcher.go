@@ -74,6 +74,7 @@ type Address struct{ Name, Addr string }
 type Errors struct {
 	Unavailable, Indeterminate, UnknownHandler, Closed error
 	Refusal                                            func(code, message string) error
+	TransientCode                                      func(error) string
 }
 
 // Dispatcher is the part of one grid handle that sends, balances and runs calls. It starts no goroutine

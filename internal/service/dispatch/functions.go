@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	histogram "github.com/spacegrid/spacegrid/internal/status/meter"
 )
@@ -25,6 +26,34 @@ type Function struct {
 	Times histogram.Times `json:"times,omitzero"`
 	Mean  float64         `json:"mean_ms,omitempty"`
 	P99   float64         `json:"p99_ms,omitempty"`
+	// LastError is the latest of Errors, or of a worker's failures to get work. It is never modified.
+	LastError *Failure `json:"last_error,omitempty"`
+	// Partial names the spaces that its transactions have lately searched, although only some of their rows are in memory.
+	Partial []string `json:"partial,omitempty"`
+}
+
+// Failure is one error of a function.
+type Failure struct {
+	Error    string    `json:"error"`
+	Instance string    `json:"instance,omitempty"` // set in the sum of the instances
+	At       time.Time `json:"at"`                 // by the instance's clock
+}
+
+// Functions returns the functions of the units in this process and in its workers, by unit. A function that
+// several instances have is listed once for each.
+func (d *Dispatcher) Functions() map[string][]Function {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := map[string][]Function{}
+	for name, u := range d.units {
+		if u.hosted != nil && u.hosted.spec.Functions != nil {
+			all[name] = u.hosted.spec.Functions()
+		}
+		for l := range d.workers {
+			all[name] = append(all[name], l.samples[name].Functions...)
+		}
+	}
+	return all
 }
 
 // takeFunctions removes the functions from instances, and returns their sums by kind and name.
@@ -38,6 +67,10 @@ func takeFunctions(instances []Instance) (sums []Function) {
 			s := &sums[at]
 			s.Running, s.Runs, s.Errors, s.Refused, s.Undone = s.Running+f.Running, s.Runs+f.Runs, s.Errors+f.Errors, s.Refused+f.Refused, s.Undone+f.Undone
 			s.Rate, s.ErrorRate, s.Times = s.Rate+f.Rate, s.ErrorRate+f.ErrorRate, s.Times.Plus(f.Times)
+			if e := f.LastError; e != nil && (s.LastError == nil || e.At.After(s.LastError.At)) {
+				s.LastError = &Failure{Error: e.Error, Instance: instances[i].Name, At: e.At}
+			}
+			s.Partial = slices.Compact(slices.Sorted(slices.Values(append(s.Partial, f.Partial...))))
 		}
 		instances[i].Functions = nil
 	}

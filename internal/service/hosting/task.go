@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/status/meter"
 )
 
@@ -39,6 +40,7 @@ const (
 	Unknown           // not run: this process has no such handler
 	Undone            // it has completed the undo of a saga
 	Dead              // only for Log: a failed run was the job's last
+	Transient         // only for Log: a failed run has returned a transient error of the grid
 	results
 )
 
@@ -58,6 +60,9 @@ type Task struct {
 	logged             [results]atomic.Pointer[time.Time]
 	took               meter.Histogram
 	running, abandoned atomic.Int64
+
+	lastError atomic.Pointer[dispatch.Failure]
+	partial   sync.Map // by the name of a space, the time.Time of the last query that saw only a part of it
 
 	recent readings // guarded by the host's mu
 	warned sync.Map // the set of Topic values
@@ -131,8 +136,12 @@ func (t *Task) Report(r Result, message string, args ...any) {
 	t.Log(r, message, args...)
 }
 
-// Log writes a line about a result, unless there has just been one.
+// Log writes a line about a result, unless there has just been one. A failure, a panic or a timeout becomes the
+// task's last error.
 func (t *Task) Log(r Result, message string, args ...any) {
+	if r == Failed || r == Panicked || r == TimedOut || r == Transient {
+		t.keepError(failureText(message, args))
+	}
 	now, last := time.Now(), t.logged[r].Load()
 	if last != nil && now.Sub(*last) < logEvery || !t.logged[r].CompareAndSwap(last, &now) {
 		return

@@ -58,6 +58,7 @@ const Functions = ({ functions }) => functions?.length > 0 && html`
     ['Refused', (f) => count(f.refused), 'number dim'],
     ['Errors', (f) => count(f.errors), 'number dim'],
     ['Sagas undone', (f) => count(f.undone), 'number dim'],
+    ['Last error', ({ last_error: e }) => e && html`${e.error}<small>${moment(e.at)}, on ${e.instance}</small>`, 'prose'],
   ]} />`;
 
 function Unit({ view, name, theme, query, reload }) {
