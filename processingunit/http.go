@@ -63,13 +63,14 @@ func (rt *route) serve(task *hosting.Task, w http.ResponseWriter, r *http.Reques
 			clear(w.Header())
 			http.Error(w, "the handler has failed", http.StatusInternalServerError)
 		case out.status >= http.StatusInternalServerError:
-			task.Count(hosting.Failed)
+			task.Report(hosting.Failed, "a route has answered with a server error", "status", out.status)
 		case out.status >= http.StatusBadRequest:
 			task.Count(hosting.Refused)
 		default:
 			task.Count(hosting.OK)
 		}
 	}()
+	*r = *r.WithContext(hosting.WithTask(r.Context(), task)) // in place, so that the caller sees a form that the handler parses
 	rt.handler.ServeHTTP(out, r)
 	dispatch.AwaitCopies(out.ctx)
 }

@@ -15,7 +15,7 @@ import (
 // handler that the code called is a failure, not a refusal.
 func isRefusal(err error) bool {
 	refusal, ok := errors.AsType[*grid.HandlerError](err)
-	return ok && refusal.Code != "timeout" && refusal.Code != "panic"
+	return ok && refusal.Code != "timeout" && refusal.Code != "panic" && !errors.Is(err, grid.ErrServiceInterrupted)
 }
 
 // failClaim ends a claim after a failed attempt, and records the error in the entry together with the

@@ -113,7 +113,7 @@ func (w *worker) attempt(ctx context.Context, id string, code func(context.Conte
 			close(done)
 		}()
 		outcome = errors.New("processingunit: the function has ended its goroutine")
-		outcome = code(ctx)
+		outcome = code(hosting.WithTask(ctx, w.task))
 	}()
 	select {
 	case <-done:

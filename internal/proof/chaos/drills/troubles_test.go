@@ -187,6 +187,7 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = repeat('x', 2000000)"`)
 		return trouble{s, "reader stock", func() { s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = 'x'"`) }}
 	},
+	"query-partial": queryPartial,
 	"reader-reloaded": func(t *testing.T) trouble {
 		s, _ := stock(t)
 		s.run(`psql "$SHOP_DSN" -Atc "SELECT 'DROP PUBLICATION ' || pubname FROM pg_publication" | psql "$SHOP_DSN"`)
