@@ -7,6 +7,9 @@
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.
 //
+// A unit also declares what else its functions use: a [Structure], a [Lock], a [RateLimit], and calls with
+// [Method.From]. [Unit.WorkerRules] derives from the declarations what a worker needs in a secured grid.
+//
 // Package member turns units into a program, and package gridtest deploys them in a test.
 //
 //	var Sell = processingunit.Method[Order, Seat]{Unit: "tickets", Name: "sell"}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -92,8 +93,10 @@ type Unit struct {
 	mu struct {
 		sync.Mutex
 		state     State
-		added     map[string]bool
-		untimed   bool // a handler has no timeout
+		added     map[part]bool
+		rules     access.Rules // of its declarations, beside those that follow from added
+		needs     access.Rules // see Unit.Needs
+		untimed   bool         // a handler has no timeout
 		deploying bool
 		handles   bool // the handlers are registered with g
 		g         *grid.Grid
@@ -117,7 +120,7 @@ func NewWith(name string, c Config) *Unit {
 		name: name, config: c, slots: hosting.NewSlots(cmp.Or(c.Runs, defaultRuns), cmp.Or(c.Waiting, defaultWaiting)),
 		handlers: map[string]grid.Handler{}, spaces: map[any]string{},
 	}
-	u.mu.added = map[string]bool{}
+	u.mu.added = map[part]bool{}
 	return u
 }
 
@@ -132,22 +135,25 @@ func (u *Unit) State() State {
 }
 
 // Grid returns the handle that the unit is deployed on, for use in its workers. It is nil before
-// deployment.
+// deployment, so call it in the unit's functions. [Unit.WorkerRules] knows nothing of what is done through it:
+// prefer [Structure], [Lock], [RateLimit] and [Method.From], or add the rules with [Unit.Needs].
 func (u *Unit) Grid() *grid.Grid {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.mu.g
 }
 
+// part is something that has been added to a unit, such as a "space" or a "handler".
+type part struct{ what, name string }
+
 // add calls add under the unit's lock. It panics if the unit already has that part or is deployed.
 func (u *Unit) add(what, name string, add func()) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	part := fmt.Sprintf("%s %q", what, name)
-	if u.mu.deploying || u.mu.added[part] {
-		panic(fmt.Sprintf("processingunit: %s of unit %q is added twice or too late", part, u.name))
+	if u.mu.deploying || u.mu.added[part{what, name}] {
+		panic(fmt.Sprintf("processingunit: %s %q of unit %q is added twice or too late", what, name, u.name))
 	}
-	u.mu.added[part] = true
+	u.mu.added[part{what, name}] = true
 	add()
 }
 
@@ -205,6 +211,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 func Eventual[T any](u *Unit, name string) *grid.Eventual[T] {
 	e := new(grid.Eventual[T])
 	u.add("view", name, func() {
+		u.mu.rules = append(u.mu.rules, access.Rule{Right: access.Own, Name: name}, access.Rule{Right: access.Own, Name: name + "-collisions"})
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
 			opened, err := grid.OpenEventual[T](ctx, g, name)
 			if err == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -20,8 +21,14 @@ const (
 	saveEvery     = time.Second
 	saveIdleEvery = 30 * time.Second
 	// deadChangeSpace holds the dead letters of watches.
-	deadChangeSpace = "spacegrid.changes-dead"
+	deadChangeSpace = access.DeadChangeSpace
 )
+
+// cursorPrefix precedes the key of a watch in the key of its cursor.
+const cursorPrefix = "cursor/"
+
+// watchPrefix begins the keys of a unit's watches, and of their dead letters.
+func watchPrefix(unit string) string { return unit + "/watch/" }
 
 // Change is one change to an entry, as delivered by [Watch].
 type Change[T any] struct {
@@ -64,7 +71,7 @@ type deadChange struct {
 // A change that fails or does not decode into T blocks later changes until it has used up its
 // attempts. It is then written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
-	spaceName, key, o := u.spaceName(s), u.name+"/watch/"+name, o.withDefaults()
+	spaceName, key, o := u.spaceName(s), watchPrefix(u.name)+name, o.withDefaults()
 	code := func(ctx context.Context, id string, e *grid.Event) error {
 		change := Change[T]{Kind: e.Kind, Key: string(e.Entry.Key), Cause: e.Cause, id: id}
 		if entry := eventEntry(e); entry.Value != nil {
@@ -100,7 +107,7 @@ type watchWorker struct {
 	dirty      atomic.Bool // a change was delivered since the last checkpoint
 }
 
-func (w *watchWorker) cursorKey() string { return "cursor/" + w.key }
+func (w *watchWorker) cursorKey() string { return cursorPrefix + w.key }
 
 // runClaimed follows the space for as long as this process holds the claim.
 func (w *watchWorker) runClaimed(c *grid.Claim) {
@@ -213,7 +220,7 @@ func (w *watchWorker) writeDeadLetter(ctx context.Context, id string, e *grid.Ev
 		return err
 	}
 	letter := deadChange{
-		Key: fmt.Sprintf("%.16x", sha256.Sum256([]byte(w.key+"/"+id))), Watch: w.key, Change: id,
+		Key: fmt.Sprintf("%s%.16x", watchPrefix(w.unit.name), sha256.Sum256([]byte(w.key+"/"+id))), Watch: w.key, Change: id,
 		Removed: e.Kind == grid.Removed, Error: fmt.Sprintf("%.1000s", reason),
 	}
 	if value := eventEntry(e).Value; len(value) <= space.MaxValueBytes/2 {
