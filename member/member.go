@@ -10,7 +10,8 @@
 //
 // With --worker, the same program holds no data. It connects to the members at --addr and runs its
 // units' services, routes, jobs, schedules and watches. You can start and stop any number of workers.
-// With --app, a member or a worker serves the units' HTTP routes at that address.
+// With --app, a member or a worker serves the units' HTTP routes at that address. With --print-rules, the
+// program prints the rules that a worker needs in a secured grid, and exits.
 //
 // A program that needs a different lifecycle calls grid.Open and processingunit.Unit.Deploy itself.
 package member

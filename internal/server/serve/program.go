@@ -3,6 +3,8 @@ package serve
 import (
 	"context"
 	"flag"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,21 +44,54 @@ func (p *Program) Command() *cobra.Command {
 	ours.Flags().StringVar(&p.app, "app", "", "address for the HTTP routes of the units, without the grid's TLS and logins (default: none)")
 	p.Settings.Register(ours.Flags())
 	p.Settings.ignores = p.ignoresVariable
+	// This flag is no setting, so it is not read from the environment or the file.
+	var printRules bool
+	actions := pflag.NewFlagSet("", pflag.ContinueOnError)
+	actions.BoolVar(&printRules, "print-rules", false, "print the rules that the user of a worker needs in a secured grid, one on each line, and exit")
 	c := &cobra.Command{
 		Use: filepath.Base(os.Args[0]), Short: "Run a member of a grid, or a worker, with the processing units of this program",
 		Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		PreRunE: func(*cobra.Command, []string) error {
+			if printRules {
+				return nil
+			}
 			if err := p.Settings.Load(); err != nil {
 				return err
 			}
 			return p.Settings.Explain(p.check(ours.Flags()))
 		},
-		RunE: func(c *cobra.Command, _ []string) error { return p.Settings.Explain(p.run(c.Context())) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if printRules {
+				return p.printRules(c.OutOrStdout())
+			}
+			return p.Settings.Explain(p.run(c.Context()))
+		},
 	}
 	// Add the program's flags first, so that a flag of a later release cannot shadow one.
 	c.Flags().AddGoFlagSet(flag.CommandLine)
 	c.Flags().AddFlagSet(ours.Flags())
+	c.Flags().AddFlagSet(actions)
 	return c
+}
+
+// printRules prints the rules that a worker with all units of the program needs.
+func (p *Program) printRules(out io.Writer) error {
+	p.Begun = true
+	var all []string
+	for _, u := range p.Units {
+		rules, err := u.WorkerRules()
+		if err != nil {
+			return err
+		}
+		all = append(all, rules...)
+	}
+	slices.Sort(all)
+	for _, rule := range slices.Compact(all) {
+		if _, err := fmt.Fprintln(out, rule); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ignoresVariable reports whether a flag's variable is meant for another role. Members, workers and
