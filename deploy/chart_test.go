@@ -185,11 +185,29 @@ func TestValuesReachTheObjects(t *testing.T) {
 	}
 }
 
+// With workers.rules, the workers' user has exactly those. Without them it keeps the rules of earlier releases.
+func TestRulesOfWorkers(t *testing.T) {
+	for values, want := range map[string]string{
+		"workers.rules={run:shop,write:spacegrid.locks:shop/*}": "run:shop write:spacegrid.locks:shop/*",
+		"workers.rules=null":      "own:spacegrid.* own:* call:shop run:shop",
+		"workers.spaces={orders}": "own:spacegrid.* own:orders call:shop run:shop",
+	} {
+		var file struct {
+			Users map[string]struct{ Rules []string }
+		}
+		text, _ := render(t, "--set", "program={shop},workers.units={shop},"+values).at("ConfigMap/spacegrid", "data grid.yaml").(string)
+		if err := yaml.Unmarshal([]byte(text), &file); err != nil || strings.Join(file.Users["worker"].Rules, " ") != want {
+			t.Errorf("%s: %q, %v", values, file.Users["worker"].Rules, err)
+		}
+	}
+}
+
 // Values that cannot work are refused by name.
 func TestWrongValuesAreRefused(t *testing.T) {
 	for values, name := range map[string]string{
 		"replica=5": "replica", "replicas=0": "replicas", "storage.size=10": "size", "podPatch.nodeSelector.pool=a": "nodeSelector",
 		"config.after_leave=exit": "config.after-leave is set by the chart", "workers.units={shop}": "set program",
+		"program={shop},workers.units={shop},workers.rules={own:orders}": "lacks run:shop",
 	} {
 		if _, err := template(t, "--set", values); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", values, err)

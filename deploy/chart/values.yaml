@@ -74,7 +74,8 @@ metrics:
 # Workers run `program` without holding data.
 workers:
   units: [] # the names of the program's units. Empty: no workers
-  spaces: ["*"] # the spaces that workers own
+  rules: [] # the lines that `program --print-rules` prints. Empty: workers own `spaces` and the internal spaces of all units
+  spaces: ["*"] # not used with `rules`
   replicas: 1 # not used with KEDA
   resources:
     requests: {cpu: 250m, memory: 512Mi}

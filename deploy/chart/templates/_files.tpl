@@ -27,6 +27,12 @@ the number of members must not restart them.
   {{- $worker := list "own:spacegrid.*" }}
   {{- range $.Values.workers.spaces }}{{ $worker = append $worker (print "own:" .) }}{{ end }}
   {{- range . }}{{ $worker = concat $worker (list (print "call:" .) (print "run:" .)) }}{{ end }}
+  {{- with $.Values.workers.rules }}
+    {{- $worker = . }}
+    {{- range $.Values.workers.units }}
+      {{- if not (has (print "run:" .) $worker) }}{{ fail (printf "workers.rules lacks run:%s: give it all lines that the program prints with --print-rules" .) }}{{ end }}
+    {{- end }}
+  {{- end }}
   {{- $_ := set $rules "worker" $worker }}
 {{- end }}
 {{- $own := dict "users" dict }}
