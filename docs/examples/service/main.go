@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/member"
@@ -57,6 +58,21 @@ func main() {
 		}
 	}))
 
+	popular := processingunit.Structure(u, grid.SortedOf[string], "boards", "popular")
+	votes := processingunit.RateLimit(u, "votes", grid.Rate{Count: 5, Per: time.Hour})
+	u.HTTP("POST /items/{id}/votes", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		a, err := votes.Allow(r.Context(), r.PathValue("id"), 1)
+		if a.Allowed {
+			_, err = popular.Add(r.Context(), r.PathValue("id"), 1)
+		}
+		if err != nil {
+			http.Error(w, "try again later", http.StatusServiceUnavailable)
+		} else if !a.Allowed {
+			http.Error(w, "too many votes", http.StatusTooManyRequests)
+		}
+	}))
+
+	u.Needs("write:prices")
 	u.OnReady(func(ctx context.Context) error {
 		_, err := prices.Space().Write(ctx, price{Item: "tea", Cents: 350})
 		return err
