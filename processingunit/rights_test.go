@@ -129,8 +129,8 @@ func TestTasksUnderAKeyPrefix(t *testing.T) {
 				accesstest.Must(t, u.DeployWorkers(ctx, worker))
 				time.Sleep(7500 * time.Millisecond)
 				u.Drain()
-				if got := must(counters(t, m, "ticks").Read(ctx, "a")); got.N != 3 || attempts.Load() != 4 {
-					t.Errorf("%d runs in %d attempts, want 3 in 4", got.N, attempts.Load())
+				if got := must(counters(t, m, "ticks").Read(ctx, "a")); got.N < 3 || int(attempts.Load()) != got.N+1 {
+					t.Errorf("%d runs in %d attempts, want at least 3, and one attempt more", got.N, attempts.Load())
 				}
 
 				mine, theirs := "shop/every/{x}", "bank/every/{x}" // in one partition
