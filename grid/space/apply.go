@@ -304,6 +304,8 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 		return p.prepareStructure(sp, o, i)
 	case OpWake, OpReadJobs:
 		return p.prepareJobOp(sp, o, i)
+	case OpDelay:
+		return p.prepareDelay(sp, o)
 	case OpCheckValue:
 		if p.knows(o) {
 			return p.prepareCheckValue(sp, o, i)
@@ -567,6 +569,9 @@ func (p *Partition) prepareRenew(sp *entries, o *Op, i int) Code {
 }
 
 func (p *Partition) prepareRead(sp *entries, o *Op, i int) Code {
+	if p.checksDelayed(o) {
+		return p.prepareCheckDelayed(sp, o)
+	}
 	e, n, code := p.reach(sp, o.Key)
 	if code != OK {
 		return code

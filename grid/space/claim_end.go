@@ -22,8 +22,9 @@ func (p *Partition) endClaims(limit int) int {
 		if !changed {
 			value = e.entry.Value
 		}
-		if p.AboutToChange(c.space, e.entry.Key) || p.guarded(e.space, e.entry.Kind, value) != OK {
-			// A prepared transaction acknowledges it, or relies on nothing new matching: not yet.
+		locked := p.AboutToChange(c.space, e.entry.Key) || p.Level() >= LevelJobs && p.txns.holds(c.space, e.entry.Key)
+		if locked || p.guarded(e.space, e.entry.Kind, value) != OK {
+			// A prepared transaction acknowledges or checks it, or relies on nothing new matching: not yet.
 			c.until = p.clock.Add(guardedPause)
 			p.claims.set(number, c)
 			p.prep.reset()
@@ -51,7 +52,7 @@ func (p *Partition) release(n int, number Seq, counted bool, value []byte) {
 	if counted {
 		attempts = min(attempts+1, MaxAttempts)
 		if e.space.def.exhausts(attempts) {
-			if d := p.deadLetter(e.space, e.entry.Key, e.entry.Kind, value); d >= 0 {
+			if d := p.deadLetter(n, value); d >= 0 {
 				p.moveToDeadLetters(n, d, value)
 				return
 			}
@@ -67,29 +68,38 @@ func (d *Definition) exhausts(attempts int) bool {
 	return d.MaxAttempts > 0 && attempts >= d.MaxAttempts
 }
 
-// deadLetter returns the effect in the dead-letter space that an exhausted entry
-// of a space can become, or -1 if it has to stay: the dead-letter space is not
-// defined or was dropped, it takes entries of another shape, or it has an entry
-// under that key already, which must not be lost either, or a prepared transaction locks
-// the key or relies on nothing like it coming. An entry that stays is
-// shown again with its attempts counted, and moves as soon as a later attempt
-// fails and there is a place.
-func (p *Partition) deadLetter(sp *entries, key []byte, kind Kind, value []byte) int {
+// deadLetter returns the effect in the dead-letter space that the exhausted entry of effect n can become. An entry
+// that is there under the same key must not be lost, so from LevelJobs on the new one then gets a [DeadLetterKey].
+//
+// The result is -1 if the entry has to stay: the dead-letter space is not defined or was dropped, it takes entries of
+// another shape, it has no free key, or a prepared transaction relies on nothing like the entry coming. An entry that
+// stays is shown again with its attempts counted, and moves as soon as a later attempt fails and there is a place.
+func (p *Partition) deadLetter(n int, value []byte) int {
+	sp, e := p.prep.effects[n].space, p.prep.effects[n].entry
 	dead := p.space(sp.def.DeadLetter)
-	if dead == nil || dead == sp || dead.def.Shape != sp.def.Shape {
+	if dead == nil || dead == sp || dead.def.Shape != sp.def.Shape || p.guarded(dead, e.Kind, value) != OK {
 		return -1
 	}
-	if p.txns.holds(dead.def.ID, key) || p.guarded(dead, kind, value) != OK {
+	to := p.vacancy(dead, e.Key)
+	if to < 0 && p.Level() >= LevelJobs {
+		to = p.vacancy(dead, DeadLetterKey(e.Key, e.Version))
+	}
+	return to
+}
+
+// vacancy returns the effect for a key that has neither an entry nor a lock, or -1.
+func (p *Partition) vacancy(sp *entries, key []byte) int {
+	if p.txns.holds(sp.def.ID, key) {
 		return -1
 	}
-	e, n, code := p.touch(dead, key)
+	e, n, code := p.touch(sp, key)
 	if code != OK || e.exists {
 		return -1
 	}
 	return n
 }
 
-// moveToDeadLetters makes the effect to an entry under the same key of the
+// moveToDeadLetters makes the effect to an entry of the
 // dead-letter space, with the lease that this space grants by default and no
 // attempts counted: claims there are counted on their own.
 func (p *Partition) moveToDeadLetters(from, to int, value []byte) {
@@ -137,7 +147,7 @@ func (p *Partition) hide(x *effect, more int) {
 	x.entry.Claimed = true
 	x.space.put(&x.entry, r, true, nil)
 	x.entry.Claimed = false
-	p.claims.set(p.seq, claim{epoch: p.epoch, space: x.space.def.ID, order: x.entry.Order, until: x.claimed})
+	p.claims.set(p.seq, claim{epoch: p.epoch, space: x.space.def.ID, order: x.entry.Order, until: x.claimed, delayed: x.delayed})
 	x.token = Token{Epoch: p.epoch, Number: p.seq}
 	p.offerHeads(x.space)
 }

@@ -28,7 +28,7 @@ const (
 	JobDelayed JobState = 2 // released with a delay that has not ended
 )
 
-func (o *Op) onJobs() bool { return o.Code == OpWake || o.Code == OpReadJobs }
+func (o *Op) onJobs() bool { return o.Code == OpWake || o.Code == OpReadJobs || o.Code == OpDelay }
 
 // delayIndex indexes the delayed claims of each space as (order of the entry, number of the claim). It
 // is derived from the table of claims, and has no tree for a space without such claims.
@@ -174,7 +174,9 @@ func (p *Partition) jobByKey(sp *entries, key []byte, state JobState) (Entry, bo
 		return entryOf(r), state == JobReady
 	}
 	if number := p.claims.delayed.find(sp.def.ID, r.Order()); number != 0 {
-		return p.afterDelay(entryOf(r), number), state == JobDelayed
+		e := entryOf(r)
+		expired := e.Deadline != Never && e.Deadline <= p.clock && p.Level() >= LevelJobs // it will not return
+		return p.afterDelay(e, number), state == JobDelayed && !expired
 	}
 	return entryOf(r), state == JobRunning
 }
@@ -193,12 +195,15 @@ func (p *Partition) prepareWake(sp *entries, o *Op) Code {
 	if number == 0 || e.ends != 0 { // claimed, perhaps by an earlier operation of this command
 		return CodeClaimed
 	}
-	value := p.afterDelay(e.entry, number).Value
-	if code := p.guarded(sp, e.entry.Kind, value); code != OK {
+	woken := p.afterDelay(e.entry, number)
+	if code := p.guarded(sp, e.entry.Kind, woken.Value); code != OK {
 		return code
 	}
 	c, _ := p.claims.byNumber.get(number)
-	p.release(n, number, c.counted, value)
+	if p.Level() >= LevelJobs { // the entry stays in its space, where the operations behind this one expect it
+		c.counted, e.entry.Attempts = false, woken.Attempts
+	}
+	p.release(n, number, c.counted, woken.Value)
 	return OK
 }
 

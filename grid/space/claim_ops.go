@@ -81,7 +81,7 @@ func (p *Partition) prepareClaimMatch(sp *entries, o *Op, i int) Code {
 
 // claimsLeft returns how many claims the command may still make.
 func (p *Partition) claimsLeft() int {
-	return max(0, maxClaims-p.claims.byNumber.len()-len(p.prep.granted))
+	return max(0, maxClaims-p.claims.byNumber.len()-len(p.prep.granted)-p.prep.delays)
 }
 
 // claim makes an effect end in a claim, whose token belongs to an entry of a
@@ -160,7 +160,7 @@ func (p *Partition) prepareNack(o *Op, i int, number Seq, c claim, n int) Code {
 		return code
 	}
 	p.prep.results[i].Count = count
-	if o.Lease == 0 || c.counted && e.space.def.exhausts(e.entry.Attempts+1) && p.deadLetter(e.space, e.entry.Key, e.entry.Kind, value) >= 0 {
+	if o.Lease == 0 || c.counted && e.space.def.exhausts(e.entry.Attempts+1) && p.deadLetter(n, value) >= 0 {
 		p.release(n, number, c.counted, value)
 		return OK
 	}

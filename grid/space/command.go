@@ -181,7 +181,8 @@ type Op struct {
 	// Target is, of OpCancel, a sequence of the session; of OpPrepare and
 	// OpDecide, the moment on the home's clock from which on it does not commit;
 	// of OpDigest, the mark; of an operation that waits, its owner: see [Waiter];
-	// of OpClear, 0 or the Result.Version of the first one in a series.
+	// of OpClear, 0 or the Result.Version of the first one in a series; of OpCheck, 0 or
+	// [JobDelayed], with which Match is the version of a delayed entry, or 0 for no entry in any state.
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides

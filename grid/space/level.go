@@ -78,6 +78,10 @@ const (
 	// LevelEviction lets a space evict entries at its memory limit, and lets the grid store what a Redis dump brings.
 	LevelEviction Level = 16
 
+	// LevelJobs lets a transaction wake and delay entries, and lets an exhausted entry become a dead letter although
+	// the dead-letter space has its key.
+	LevelJobs Level = 17
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelEviction
+	NewestLevel = LevelJobs
 )

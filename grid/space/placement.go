@@ -19,7 +19,7 @@ func (o *Op) CheckPartition(p PartitionID, count int) error {
 // addressesKey reports whether the operation addresses one entry by its key.
 func (o *Op) addressesKey() bool {
 	switch o.Code {
-	case OpWrite, OpTake, OpChange, OpRenew, OpCheck, OpRead, OpClaim, OpCheckValue, OpStructure, OpPutRow, OpDeleteRow:
+	case OpWrite, OpTake, OpChange, OpRenew, OpCheck, OpRead, OpClaim, OpCheckValue, OpStructure, OpPutRow, OpDeleteRow, OpDelay:
 		return true
 	default:
 		return false

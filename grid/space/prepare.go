@@ -21,6 +21,7 @@ type prepared struct {
 	made    []int // for each operation the effect whose version it reports, or -1
 	granted []grantedToken
 	held    []claimEdit
+	delays  int    // that the command adds to the table of claims
 	values  []byte // backing of values that mutations computed
 	// returned counts the bytes of the entries in results.
 	returned int
@@ -80,6 +81,7 @@ type effect struct {
 	released bool   // the command shows the entry again
 	byReader bool   // the change comes from the database
 	claimed  Time   // the end of the claim that the command makes, or 0
+	delayed  bool   // that claim is a delay, and has no holder
 	token    Token  // of that claim, once installed
 	label    *Label // for its change; may be nil
 	place    order.Place
@@ -395,7 +397,7 @@ func (pr *prepared) reset() {
 	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
 	pr.merging, pr.committing, pr.stepped, pr.validated = false, false, false, false
 	pr.results, pr.made, pr.returned = pr.results[:0], pr.made[:0], 0
-	pr.mutated, pr.searches, pr.checked, pr.listed = 0, 0, 0, 0
+	pr.mutated, pr.searches, pr.checked, pr.listed, pr.delays = 0, 0, 0, 0, 0
 	if cap(pr.results) > maxScratchOps {
 		pr.effects, pr.results, pr.made = nil, nil, nil
 	}

@@ -39,6 +39,8 @@ func (p *Partition) recheckVersion(since Seq, o *Op, only bool) Code {
 	case p.Archived(o.Space, o.Key):
 		// The version is not in memory, but every change of it is in the changelog.
 		return p.unchangedSince(since, o, only)
+	case p.checksDelayed(o):
+		return p.checkDelayed(o)
 	case p.visibleVersion(o.Space, o.Key) == o.Match:
 		return OK
 	case only:

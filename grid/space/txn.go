@@ -119,7 +119,7 @@ type preparedKey struct {
 	space   ID
 	key     []byte
 	version Seq // of the entry before; 0 if there is none
-	claim   Seq // that the transaction acknowledges; 0 if none
+	claim   Seq // that the transaction acknowledges or wakes; 0 if none
 	write   bool
 	exists  bool // after the transaction, if it writes
 	granted bool // deadline counts from the commit
@@ -129,7 +129,8 @@ type preparedKey struct {
 	deadline Time
 	value    []byte
 	label    *Label
-	place    order.Place // zero unless the transaction has a stamp
+	place    order.Place  // zero unless the transaction has a stamp
+	job      *preparedJob // nil unless the entry is woken or delayed, and exists afterwards
 }
 
 // guard is a filter that nothing may come to match before the outcome.
@@ -280,6 +281,8 @@ func (o *Op) preparable(level Level) bool {
 	switch o.Code {
 	case OpAck:
 		return level >= LevelExact
+	case OpWake, OpDelay:
+		return level >= LevelJobs
 	case OpCheckValue, OpStructure:
 		return level >= LevelStructures
 	case OpWrite, OpTake, OpTakeMatch, OpChange, OpChangeMatch, OpRenew, OpCheck, OpCheckMatch, OpRead, OpClear:
@@ -305,9 +308,12 @@ func (p *Partition) kept(c *Command) *preparedTxn {
 		if k.write && k.exists {
 			k.value = x.keptValue()
 			k.deadline = x.entry.Deadline
-			k.granted = !x.existed || x.ends != 0 || k.deadline != Time(x.old.Deadline()) || grants[j]
+			k.granted = !x.existed || x.ends != 0 && !x.released || k.deadline != Time(x.old.Deadline()) || grants[j]
 			if k.granted && k.deadline != Never {
 				k.deadline -= p.clock
+			}
+			if x.released || x.delayed {
+				k.job = &preparedJob{woken: x.released, attempts: x.entry.Attempts, until: x.claimed}
 			}
 		}
 		t.keys = append(t.keys, k)
@@ -412,7 +418,9 @@ func (p *Partition) stage(t *preparedTxn) {
 			if e.hidden { // after a cold start the lock is all that is left of the claim
 				e.ends, e.hidden = k.claim, false
 			}
-			e.remove(Taken)
+			if k.job == nil || !k.job.woken {
+				e.remove(Taken)
+			}
 		}
 		if !k.exists {
 			e.remove(k.cause)
@@ -428,7 +436,9 @@ func (p *Partition) stage(t *preparedTxn) {
 			continue
 		}
 		e.entry.Deadline = deadline
-		e.write(k.kind, k.value)
+		if e.write(k.kind, k.value); k.job != nil {
+			p.stageJob(e, k.job)
+		}
 	}
 }
 

@@ -90,7 +90,7 @@ func (c *Command) validateParts() error {
 		return invalid
 	}
 	for i := 1; i < len(c.Ops); i++ {
-		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(LevelOnePhase) {
+		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) {
 			return invalid
 		}
 	}

@@ -225,6 +225,8 @@ const (
 	keyLast    = 1 << 5 // of its step
 	keyLabel   = 1 << 6 // a label follows
 	keyOrdered = 1 << 7 // the transaction's commit stamp and the key's place come last
+
+	causeJob = 1 << 7 // in the byte of the cause: a preparedJob follows the number of the claim
 )
 
 func (t *preparedTxn) append(dst []byte) []byte {
@@ -249,7 +251,7 @@ func (t *preparedTxn) append(dst []byte) []byte {
 
 func (k *preparedKey) append(dst []byte, flags byte, stamp order.Stamp) []byte {
 	flags |= boolByte(k.write)*keyWritten | boolByte(k.exists)*keyExists | boolByte(k.granted)*keyGranted | boolByte(k.claim != 0)*keyAcked
-	dst = append(dst, flags|boolByte(k.label != nil)*keyLabel|boolByte(!stamp.IsZero())*keyOrdered, byte(k.kind), byte(k.cause))
+	dst = append(dst, flags|boolByte(k.label != nil)*keyLabel|boolByte(!stamp.IsZero())*keyOrdered, byte(k.kind), byte(k.cause)|boolByte(k.job != nil)*causeJob)
 	for _, v := range []uint64{uint64(k.space), uint64(k.version), uint64(k.deadline)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
@@ -257,6 +259,10 @@ func (k *preparedKey) append(dst []byte, flags byte, stamp order.Stamp) []byte {
 	dst = appendBytes(dst, k.value)
 	if k.claim != 0 {
 		dst = binary.AppendUvarint(dst, uint64(k.claim))
+	}
+	if k.job != nil {
+		dst = append(dst, boolByte(k.job.woken))
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(k.job.attempts)), uint64(k.job.until))
 	}
 	if k.label != nil {
 		dst = k.label.append(dst)
@@ -280,6 +286,10 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		}
 		if flags&keyAcked != 0 {
 			k.claim = Seq(d.uvarint())
+		}
+		if k.cause&causeJob != 0 {
+			k.cause &^= causeJob
+			k.job = &preparedJob{woken: d.u8() == 1, attempts: int(min(d.uvarint(), MaxAttempts)), until: Time(min(d.uvarint(), 1<<62))}
 		}
 		if flags&keyLabel != 0 {
 			k.label = d.label()

@@ -74,7 +74,7 @@ func (o *Op) validate(decode decodePredicate, requests decodeRequest) *Error {
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the value has %d bytes", len(o.Value)), Hint: fmt.Sprintf("at most %d: split it over several entries", MaxValueBytes)}
 	case o.Lease < Forever:
 		return &Error{Code: CodeInvalid, Detail: "the lease is negative"}
-	case o.Code == OpClaim || o.Code == OpClaimMatch || o.Code == OpNack || o.Code == OpExtend:
+	case o.Code == OpClaim || o.Code == OpClaimMatch || o.Code == OpNack || o.Code == OpExtend || o.Code == OpDelay:
 		if o.Lease < 0 || o.Lease > MaxClaimLease {
 			return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("a claim or delay of %v", o.Lease), Hint: fmt.Sprintf("at most %v: extend a claim that takes longer", MaxClaimLease)}
 		}

@@ -2,6 +2,7 @@ package spacetest
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -139,7 +140,7 @@ func (m *Model) held(o *space.Op, touched *[]place) space.Result {
 			return space.Result{Code: space.CodeLocked}
 		}
 		last := c.counted && s.def.MaxAttempts > 0 && e.Attempts+1 >= s.def.MaxAttempts
-		if o.Lease == 0 || last && m.deadLetters(s, c, touched) != nil {
+		if o.Lease == 0 || last && m.deadLetters(s, c, touched) != "" {
 			m.release(id, o.Token.Number, c, touched)
 			return r
 		}
@@ -158,20 +159,28 @@ func (c *claim) becomes(e space.Entry) []byte {
 	return e.Value
 }
 
-func (m *Model) deadLetters(s *table, c claim, touched *[]place) *table {
-	d := m.spaces[s.def.DeadLetter]
-	if d == nil || d.def.Shape != s.def.Shape || m.txns.holds(d.def.ID, c.key) {
-		return nil
+// deadKeys returns the dead-letter space that can take the entry of a claim, and the keys to try there.
+func (m *Model) deadKeys(s *table, c *claim) (d *table, keys []string) {
+	d, e := m.spaces[s.def.DeadLetter], s.entries[c.key]
+	if d == nil || d.def.Shape != s.def.Shape || m.txns.guarded(d.def.ID, space.Entry{Kind: e.Kind, Value: c.becomes(e)}) {
+		return nil, nil
 	}
-	e := s.entries[c.key]
-	if m.txns.guarded(d.def.ID, space.Entry{Kind: e.Kind, Value: c.becomes(e)}) {
-		return nil
+	if keys = []string{c.key}; m.level >= space.LevelJobs {
+		keys = append(keys, string(space.DeadLetterKey([]byte(c.key), e.Version)))
 	}
-	*touched = append(*touched, place{d.def.ID, c.key})
-	if _, ok := d.entries[c.key]; ok {
-		return nil
+	return d, slices.DeleteFunc(keys, func(key string) bool { return m.txns.holds(d.def.ID, key) })
+}
+
+// deadLetters returns the key that the entry of a claim gets in the dead-letter space, or "" if there is no place.
+func (m *Model) deadLetters(s *table, c claim, touched *[]place) string {
+	d, keys := m.deadKeys(s, &c)
+	for _, key := range keys {
+		*touched = append(*touched, place{d.def.ID, key})
+		if _, ok := d.entries[key]; !ok {
+			return key
+		}
 	}
-	return d
+	return ""
 }
 
 func (m *Model) release(id space.ID, number space.Seq, c claim, touched *[]place) {
@@ -190,10 +199,11 @@ func (m *Model) release(id space.ID, number space.Seq, c claim, touched *[]place
 	if c.counted {
 		e.Attempts++
 		if s.def.MaxAttempts > 0 && e.Attempts >= s.def.MaxAttempts {
-			if d := m.deadLetters(s, c, touched); d != nil {
+			if key := m.deadLetters(s, c, touched); key != "" {
+				d := m.spaces[s.def.DeadLetter]
 				s.remove(c.key)
-				e.Attempts, e.Order, e.Deadline = 0, 0, m.deadline(d, &space.Op{})
-				d.put(c.key, e)
+				e.Key, e.Attempts, e.Order, e.Deadline = []byte(key), 0, 0, m.deadline(d, &space.Op{})
+				d.put(key, e)
 				return
 			}
 		}
@@ -207,17 +217,21 @@ func (m *Model) past(e space.Entry) bool { return e.Deadline != space.Never && e
 // expireDeadLetter ends the lease of the entry whose place the end of a claim asks
 // for, if it is due: claims end before leases do.
 func (m *Model) expireDeadLetter(s *table, c *claim) {
-	e, d := s.entries[c.key], m.spaces[s.def.DeadLetter]
-	exhausted := c.counted && s.def.MaxAttempts > 0 && e.Attempts+1 >= s.def.MaxAttempts
-	if !exhausted || m.past(e) || d == nil || d.def.Shape != s.def.Shape {
+	e := s.entries[c.key]
+	if exhausted := c.counted && s.def.MaxAttempts > 0 && e.Attempts+1 >= s.def.MaxAttempts; !exhausted || m.past(e) {
 		return
 	}
-	if m.txns.holds(d.def.ID, c.key) || m.txns.guarded(d.def.ID, space.Entry{Kind: e.Kind, Value: c.becomes(e)}) {
+	d, keys := m.deadKeys(s, c)
+	for _, key := range keys {
+		x, ok := d.entries[key]
+		if ok && (x.Claimed || !m.past(x)) {
+			continue
+		}
+		if ok {
+			d.remove(key)
+			m.seq++
+		}
 		return
-	}
-	if x, ok := d.entries[c.key]; ok && !x.Claimed && m.past(x) {
-		d.remove(c.key)
-		m.seq++
 	}
 }
 

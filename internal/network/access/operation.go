@@ -21,7 +21,7 @@ var OpRules = [256]OpRule{
 	space.OpTake: {Take, true}, space.OpTakeMatch: {Take, false},
 	space.OpClaim: {Take, false}, space.OpClaimMatch: {Take, false},
 	space.OpAck: {Take, false}, space.OpNack: {Take, false}, space.OpExtend: {Take, false},
-	space.OpWake: {Take, false}, space.OpReadJobs: {Read, false},
+	space.OpWake: {Take, false}, space.OpDelay: {Take, false}, space.OpReadJobs: {Read, false},
 
 	space.OpWrite: {Write, true}, space.OpChange: {Write, true}, space.OpRenew: {Write, true}, space.OpStructure: {Write, true},
 	space.OpChangeMatch: {Write, false}, space.OpClear: {Write, false},
