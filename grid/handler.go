@@ -91,7 +91,7 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 		g.handlers.grid.Store(g)
 		g.handlers.across.Add(1)
 	}
-	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
+	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil), g}
 	return nil
 }
 

@@ -29,14 +29,14 @@ func checkOutsideWrite(run *hosting.Run) error {
 	}
 	return &space.Error{
 		Code: space.CodeInvalid, Detail: run.Task.String() + " writes outside of its transaction",
-		Hint: "nothing was written; write through In(tx), or write a job for what lies in other partitions",
+		Hint: "nothing was written; write through In(tx), which also has Cancel and Reschedule, or write a job for what lies in other partitions",
 	}
 }
 
 // opWrites reports whether an operation may change anything.
 func opWrites(o space.Op) bool {
 	switch o.Code {
-	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock:
+	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock, space.OpReadJobs:
 		return false
 	case space.OpStructure:
 		return !structure.IsRead(o.Value)

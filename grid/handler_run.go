@@ -27,12 +27,14 @@ type hostedHandler struct {
 	Handler
 	hosting.Bounds
 	task *hosting.Task
+	g    *Grid
 }
 
 // invoke runs one call, and returns what cluster.Invoker does.
 func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
 	tx, buf := newLocal(ctx, call, v)
 	defer buf.release(tx)
+	tx.member = h.g
 	if call.ID != "" {
 		return h.invokeOnce(tx)
 	}

@@ -63,6 +63,8 @@ type Tx struct {
 	call  *cluster.Invocation
 	view  leaderView
 	scope hosting.Run
+	// member is the handle of the member that runs a handler.
+	member *Grid
 	// partial names the spaces of AllowPartialQuery.
 	partial []string
 	// queueState is the per-key queue state of Transact.
@@ -123,6 +125,8 @@ type txEntry struct {
 	keepsLease bool  // the write keeps the stored entry's lease
 	deleted    bool  // the removal is a delete, not a take
 	token      Token // of the claim that the transaction acknowledges
+
+	job *txJob // if the transaction has cancelled or rescheduled the entry, or tried to
 
 	elements  *txElements   // if entry is a structure whose elements the transaction has used
 	inherited *elementState // of a speculative structure
@@ -357,7 +361,9 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 	}
 	tx.bytes += len(e.Value)
 	tx.placeWrite(x)
-	x.entry, x.present, x.written, x.elements = e, true, true, nil
+	if x.entry, x.present, x.written, x.elements = e, true, true, nil; x.job != nil {
+		x.job.waiting = nil
+	}
 }
 
 // Take removes the entry under a key and returns it, or ErrNotFound.
@@ -369,7 +375,7 @@ func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
 	return typed.Detach(e), err
 }
 
-// Delete removes the entry under a key and reports whether there was one.
+// Delete removes the entry under a key and reports whether there was one. For a delayed job, use [Tx.Cancel].
 func (tx *Tx) Delete(spaceName string, key []byte) (bool, error) {
 	_, err := tx.remove(spaceName, key, true)
 	if errors.Is(err, ErrNotFound) {

@@ -91,6 +91,8 @@ func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case x.acks() && writes:
 		ops = append(ops, space.Op{Code: space.OpAck, Space: x.key.space, Token: x.token})
+	case x.job != nil && x.job.searched && !x.acks():
+		ops = append(ops, space.Op{Code: space.OpCheck, Space: x.key.space, Key: x.entry.Key, Match: x.job.version, Target: uint64(space.JobDelayed)})
 	case x.content != nil && !x.acks():
 		ops = append(ops, space.Op{Code: space.OpCheckValue, Space: x.key.space, Key: x.entry.Key, Kind: x.kind, Value: x.content})
 	case x.looked && !x.acks():
@@ -106,7 +108,11 @@ func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
 	op := space.Op{Code: space.OpTake, Space: x.key.space, Key: x.entry.Key}
 	switch {
-	case !writes, !x.written, !x.present && !x.stored:
+	case !writes, !x.written:
+		return ops
+	case x.job != nil:
+		return x.appendJobWrite(ops)
+	case !x.present && !x.stored:
 		return ops
 	case x.elements != nil:
 		return x.elements.appendOps(ops, x)

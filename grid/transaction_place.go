@@ -36,7 +36,7 @@ func (tx *Tx) sendsPlaces() bool {
 // setPlace gives the entry's place to its writes among ops, if placed is set.
 func (x *txEntry) setPlace(ops []space.Op, placed bool) {
 	for i := range ops {
-		if placed && opWrites(ops[i]) && len(ops[i].Key) > 0 {
+		if placed && opWrites(ops[i]) && len(ops[i].Key) > 0 && !x.auxiliary(&ops[i]) {
 			ops[i].Place = x.place
 			ops[i].Place.Write = max(x.place.Write, 1) // operations on structures are not numbered
 		}

@@ -200,6 +200,7 @@ func (tx *Tx) keysIfQueues() (keys []txnKey) {
 func (tx *Tx) sendInBatch(parts []*cluster.TxnPart, writes bool) (sent bool, err error) {
 	state := &tx.queueState
 	alone := state.alone || len(tx.queries) > 0 || slices.ContainsFunc(tx.order, (*txEntry).acks) || len(parts) > 1 && !state.batch.merges
+	alone = alone || slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.job != nil })
 	// A batch has no room for a port's transaction that is larger than others may be.
 	alone = alone || len(tx.order) > MaxTransactionKeys || tx.bytes > MaxTransactionBytes
 	if alone {

@@ -12,7 +12,8 @@ import (
 // given as for grid.Space.Read. The completed steps of a saga are not undone.
 //
 // Cancel returns grid.ErrClaimed while the job is running, and grid.ErrNotFound if it is done or dead.
-// It blocks until the outcome is known or ctx ends, and needs a grid at level 10.
+// It blocks until the outcome is known or ctx ends, and needs a grid at level 10. In a handler or a
+// transaction, use grid.TxSpace.Cancel.
 func Cancel(ctx context.Context, g *grid.Grid, queue string, key any) error {
 	q, k, err := openJob(ctx, g, queue, key)
 	if err != nil {
@@ -23,6 +24,7 @@ func Cancel(ctx context.Context, g *grid.Grid, queue string, key any) error {
 
 // Reschedule makes a job that is not running due at the given time, or at once if that has passed. The
 // job keeps its attempts, and the time survives a cold start. Reschedule blocks and fails as [Cancel] does.
+// In a handler or a transaction, use grid.TxSpace.Reschedule.
 func Reschedule(ctx context.Context, g *grid.Grid, queue string, key any, at time.Time) error {
 	q, k, err := openJob(ctx, g, queue, key)
 	if err != nil {

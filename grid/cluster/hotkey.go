@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -92,6 +93,14 @@ func (x *hotKeyLeader) ValidateAll(ctx context.Context, p hotkey.Partition, sets
 			sets[i].Validate(p)
 		}
 	})
+}
+
+func (x *hotKeyLeader) FindJob(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (rpc.FoundJob, error) {
+	var found rpc.FoundJob
+	if err := x.inspect(ctx, p, func() { found.Entry, found.State, found.Exists = p.FindJob(id, key) }); err != nil {
+		return rpc.FoundJob{}, err
+	}
+	return found, nil
 }
 
 // inspect runs fn while no command is being applied, unless p has left this replica.

@@ -181,6 +181,9 @@ func (h *groupReplica) readLocked(ctx context.Context, l *leadership, id space.P
 // lockMode returns the mode in which an operation of a command uses its key, and false if it names none
 // or needs no lock. Reads need one only if they are prepared, because they then outlast the command.
 func lockMode(o *space.Op, prepared bool) (keylock.Mode, bool) {
+	if o.Code == space.OpReadJobs {
+		return keylock.Read, false
+	}
 	if o.Code == space.OpCheck || o.Code == space.OpCheckValue || o.Code == space.OpRead || o.Code == space.OpStructure && structure.IsRead(o.Value) {
 		return keylock.Read, prepared
 	}

@@ -21,7 +21,7 @@ var opWords = map[space.OpCode]string{
 	space.OpChange: "change", space.OpRenew: "change", space.OpStructure: "change", space.OpChangeMatch: "change_match",
 	space.OpRead: "read", space.OpReadMatch: "read_match", space.OpClaim: "claim", space.OpClaimMatch: "claim",
 	space.OpAck: "ack", space.OpNack: "nack", space.OpExtend: "extend", space.OpCancel: "cancel",
-	space.OpWake: "jobs", space.OpReadJobs: "jobs",
+	space.OpWake: "jobs", space.OpDelay: "jobs", space.OpReadJobs: "jobs",
 }
 
 func opWord(code space.OpCode) string { return cmp.Or(opWords[code], "transaction") }

@@ -85,6 +85,10 @@ func (leaderOnlyReads) ReadArchived(context.Context, Partition, space.ID, []byte
 	return rpc.Found{}, errLeaderOnlyRead
 }
 
+func (leaderOnlyReads) FindJob(context.Context, Partition, space.ID, []byte) (rpc.FoundJob, error) {
+	return rpc.FoundJob{}, errLeaderOnlyRead
+}
+
 func (leaderOnlyReads) EnsureDefined(context.Context, Partition, space.ID) error {
 	return errLeaderOnlyRead
 }

@@ -78,6 +78,8 @@ type Reader interface {
 type viewReader interface {
 	// ReadArchived looks up an entry that is not in memory.
 	ReadArchived(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.Found, error)
+	// FindJob calls p.FindJob while no command is being applied.
+	FindJob(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.FoundJob, error)
 	// EnsureDefined gives p the definition of a space if it lacks it.
 	EnsureDefined(ctx context.Context, p Partition, id space.ID) error
 	// Match returns m with one more page of matches, and reports whether there are more.
@@ -93,5 +95,6 @@ type Partition interface {
 	Changelog() *space.Changelog
 	Get(id space.ID, key []byte) (space.Entry, space.Code)
 	Elements(id space.ID, e *space.Entry) *structure.Structure
+	FindJob(id space.ID, key []byte) (e space.Entry, state space.JobState, found bool)
 	Recheck(since space.Seq, checks []space.Op) (failed int, code space.Code)
 }

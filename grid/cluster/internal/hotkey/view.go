@@ -82,6 +82,18 @@ func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	return e, code
 }
 
+// FindJob looks for a claimed or delayed entry under a key that Get has not found.
+func (v *View) FindJob(id space.ID, key []byte) (rpc.FoundJob, error) {
+	if v.overlay.has(id, key) {
+		return rpc.FoundJob{}, nil
+	}
+	found, err := v.l.FindJob(v.ctx, v.p, id, key)
+	if found.State == space.JobReady { // it has come or expired since Get, which the check of its absence decides
+		found = rpc.FoundJob{}
+	}
+	return found, err
+}
+
 // Level returns the level of the partition.
 func (v *View) Level() space.Level { return v.p.Level() }
 
