@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -20,6 +21,12 @@ import (
 // An entry that has used up its attempts moves to the space's dead-letter space, by default
 // NAME-dead. A failed attempt is recorded in the entry's field _failure, which T never sees. An entry
 // that does not decode into T is left for other versions of the program, and does not use up an attempt.
+//
+// A job whose process has died is retried alone: the process finishes the jobs of all its queues first, and
+// starts no others meanwhile. So a job that crashes its process costs the others one attempt, and not all.
+//
+// Workers cannot claim from a space that archives at a memory limit or that a database owns, and an eviction policy
+// deletes jobs. Deploy accepts such a space; the workers log a warning, and the grid raises the alarm queue-unfit.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
 	name, final, o := u.spaceName(jobs), o.FinalRefusals, o.withDefaults()
 	o.FinalRefusals = final
@@ -34,12 +41,19 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return prepareJobs(ctx, g, name, o.Attempts) })
 		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Claim, name, o)
-			w.fetch(name, func(claim *grid.Claim) {
-				if w.postpone(claim) {
-					return
+			w.fetch(name, func(claim *grid.Claim) (returned <-chan struct{}) {
+				id := name + "/" + string(claim.Entry.Key)
+				if w.postpone(claim) || w.retire(claim, id) {
+					return nil
 				}
-				j := &Job[T]{Attempts: claim.Attempts, id: name + "/" + string(claim.Entry.Key), g: c.g, claim: claim}
-				j.run(w, code)
+				j := &Job[T]{Attempts: claim.Attempts, id: id, g: c.g, claim: claim}
+				interruption := w.interruption(claim)
+				if interruption == nil {
+					return j.attempt(w, code)
+				}
+				j.interruption = []grid.ChangePart{grid.Set(jobstate.FailureField, interruption.Fields())}
+				w.runAlone(claim, id, func() { returned = j.attempt(w, code) })
+				return returned
 			})
 		})
 	})

@@ -1,11 +1,16 @@
 package processingunit
 
 import (
+	"errors"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -29,13 +34,17 @@ const (
 type jobFetcher struct {
 	*worker
 	space        string
-	run          func(*grid.Claim)
+	run          claimRunner
 	free, poller *semaphore.Weighted
+	obstacle     atomic.Pointer[jobstate.Obstacle] // of the space, as last logged
 }
 
+// claimRunner runs a job and ends its claim. The channel, if not nil, is closed once the job's code has returned.
+type claimRunner func(*grid.Claim) (returned <-chan struct{})
+
 // fetch starts goroutines that call run for the entries of a space, until the unit stops.
-func (w *worker) fetch(space string, run func(*grid.Claim)) {
-	f := &jobFetcher{w, space, run, semaphore.NewWeighted(int64(w.options.Workers)), semaphore.NewWeighted(1)}
+func (w *worker) fetch(queue string, run claimRunner) {
+	f := &jobFetcher{worker: w, space: queue, run: run, free: semaphore.NewWeighted(int64(w.options.Workers)), poller: semaphore.NewWeighted(1)}
 	for range min(w.options.Workers, maxFetchers) {
 		w.wg.Go(f.loop)
 	}
@@ -68,6 +77,11 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	if f.free.Acquire(f.taking, 1) != nil {
 		return false
 	}
+	gate := &f.g.Host().Jobs
+	if !gate.EnterWhenOpen(f.taking) {
+		f.free.Release(1)
+		return false
+	}
 	n := 1
 	for n < min(f.options.Workers/maxFetchers, maxFetch) && f.free.TryAcquire(1) {
 		n++
@@ -77,17 +91,56 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	ctx := hosting.WithOptions(f.working, hosting.Options{Uncounted: true})
 	if wait > 0 {
 		ctx = f.taking
+		gate.Leave() // a long poll must not keep a job from running alone
 	}
 	claims, err := f.g.ClaimMatch(ctx, f.space, nil, grid.ClaimOptions{Lease: f.options.Lease, Wait: wait, Limit: n})
 	f.free.Release(int64(n - len(claims)))
-	if err != nil {
+	for _, c := range claims {
+		f.start(c, gate)
+	}
+	if wait == 0 {
+		gate.Leave()
+	}
+	if stopped := f.checkSpace(err); stopped && err != nil {
+		sleep(f.taking, retryPause)
+	} else if err != nil {
 		f.idle(err)
 	}
-	for _, c := range claims {
-		f.wg.Go(func() {
-			defer f.free.Release(1)
-			f.run(c)
-		})
-	}
 	return err == nil
+}
+
+// start runs a job on a worker that has been set aside for it, or releases it if another job is running alone.
+func (f *jobFetcher) start(c *grid.Claim, gate *hosting.JobGate) {
+	admitted := gate.Enter()
+	f.wg.Go(func() {
+		defer f.free.Release(1)
+		if !admitted {
+			f.releaseClaim(c, grid.NackOptions{Uncounted: true})
+			return
+		}
+		returned := f.run(c)
+		gate.Leave()
+		f.awaitReturn(returned)
+	})
+}
+
+// checkSpace logs when the space becomes unfit for a queue, and when it is fit again. It reports whether its jobs cannot
+// be claimed. failed is the error of the last request for work.
+func (f *jobFetcher) checkSpace(failed error) (stopped bool) {
+	if errors.Is(failed, space.ErrArchived) || errors.Is(failed, grid.ErrReadOnly) {
+		_ = f.g.Router().Refresh(f.taking) // without the new definition, the error itself is logged
+	}
+	def, ok := f.g.Router().State().Space(f.space)
+	if !ok {
+		return false
+	}
+	now, before := jobstate.ObstacleOf(def), f.obstacle.Load()
+	switch same := now == before || now != nil && before != nil && *now == *before; {
+	case same || !f.obstacle.CompareAndSwap(before, now):
+	case now == nil:
+		f.task.Notify(slog.LevelInfo, "a queue is fit for its jobs again")
+	default:
+		f.task.Notify(slog.LevelWarn, "a queue is unfit for its jobs", "why", "queue "+f.space+" "+now.Says, "hint", now.Do)
+	}
+	return now != nil && now.Stops
 }

@@ -29,6 +29,9 @@ type Job[T any] struct {
 	next func() ([]byte, error)
 	// onRelease is applied to the entry if the attempt fails.
 	onRelease []grid.ChangePart
+	// interruption records the previous attempt, if that has no record. It is applied if this one ends without
+	// being counted, so that the job does not run alone again.
+	interruption []grid.ChangePart
 	// undone is the reason for the undo of a saga, if this job is the last step of that undo.
 	undone string
 	// settling means that the job itself may have ended the claim; settled means that it has.
@@ -69,7 +72,12 @@ func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error
 func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error {
 	j.snoozed.Store(true)
 	return j.settle(func() error {
-		return j.claim.Nack(ctx, grid.NackOptions{Delay: min(max(d, 0), space.MaxClaimLease), Uncounted: true})
+		o := grid.NackOptions{Delay: min(max(d, 0), space.MaxClaimLease), Uncounted: true}
+		err := j.claim.Nack(ctx, o, j.interruption...)
+		if len(j.interruption) > 0 && refusesChanges(err) {
+			err = j.claim.Nack(ctx, o)
+		}
+		return err
 	})
 }
 
@@ -85,6 +93,11 @@ func (j *Job[T]) settle(end func() error) error {
 // run makes one attempt, then acks or nacks the claim. It returns once the code has returned or the
 // unit stops.
 func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
+	w.awaitReturn(j.attempt(w, code))
+}
+
+// attempt is run without the wait for code that has been abandoned. The channel is closed once the code has returned.
+func (j *Job[T]) attempt(w *worker, code func(context.Context, *Job[T]) error) <-chan struct{} {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)
 	release := w.keepAlive(j.claim, func(err error) {
@@ -113,14 +126,11 @@ func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
 	case errors.Is(err, errStopped):
 		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true})
 	case isUnfit(err):
-		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true, Delay: unfitPause})
+		w.releaseClaim(j.claim, grid.NackOptions{Uncounted: true, Delay: unfitPause}, j.interruption...)
 	default:
 		w.failClaim(j.claim, id, err, j.onRelease)
 	}
-	select {
-	case <-returned:
-	case <-w.taking.Done():
-	}
+	return returned
 }
 
 // decode fills v from an entry, without the fields that are reserved for workers.

@@ -28,15 +28,47 @@ func (w *worker) failClaim(c *grid.Claim, id string, cause error, changes []grid
 	}
 	failure := jobstate.Failed(c.Entry.Value, c.Attempts, cause, w.g.Wall())
 	dead := w.options.FinalRefusals && isRefusal(cause) && w.bury(c, failure) == nil
+	limit := w.attemptLimit(c)
 	if !dead {
+		failure.Retried = failure.Attempts < limit
 		w.releaseClaim(c, retry, append(changes, grid.Set(jobstate.FailureField, failure.Fields()))...)
 	}
-	if def, ok := w.g.Router().State().Space(c.Space); dead || ok && def.MaxAttempts > 0 && failure.Attempts >= def.MaxAttempts {
+	if dead || limit > 0 && failure.Attempts >= limit {
 		w.task.Log(hosting.Dead, "a job has failed for the last time", "id", id, "attempts", failure.Attempts, "error", cause)
 	}
 }
 
-// bury moves a job to the dead-letter space although it has attempts left.
+// attemptLimit returns after how many attempts a job moves to the dead-letter space, or 0 if it never does.
+func (w *worker) attemptLimit(c *grid.Claim) int {
+	if def, ok := w.g.Router().State().Space(c.Space); ok && def.DeadLetter != 0 && w.g.SpaceName(def.DeadLetter) != "" {
+		return def.MaxAttempts
+	}
+	return 0
+}
+
+// retire makes a dead letter of a job that has no attempts left, and reports whether it has none. Such a job is still
+// in its queue if the limit was lowered, or if the grid could not move it: below space.LevelJobs, an earlier dead job
+// with its key is in the way.
+func (w *worker) retire(c *grid.Claim, id string) bool {
+	if c.Attempts == 0 || !jobs.Supported(w.g) {
+		return false
+	}
+	if limit := w.attemptLimit(c); limit == 0 || c.Attempts < limit {
+		return false
+	}
+	failure := jobstate.Interrupted(c.Entry.Value, c.Attempts, w.g.Wall())
+	if failure == nil {
+		failure = jobstate.FailureOf(c.Entry.Value)
+	}
+	failure.Retried = false
+	if err := w.bury(c, failure); err != nil && !errors.Is(err, grid.ErrFenced) {
+		w.task.Log(hosting.Dead, "a job has no attempts left, and waits for a place in the dead-letter space", "id", id, "error", err)
+		w.releaseClaim(c, grid.NackOptions{Delay: maxPause}) // at a counted nack, the grid itself tries to move it
+	}
+	return true
+}
+
+// bury moves a job to the dead-letter space, whatever its attempts.
 func (w *worker) bury(c *grid.Claim, failure *jobstate.Failure) error {
 	value, err := failure.In(c.Entry.Value)
 	if err != nil {

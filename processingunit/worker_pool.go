@@ -88,10 +88,12 @@ type worker struct {
 	*workerPool
 	task    *hosting.Task
 	options WorkOptions
+	// unrecorded says that the grid has refused the record of an attempt, for a reason other than its size.
+	unrecorded atomic.Bool
 }
 
 func (c *workerPool) worker(kind hosting.Kind, name string, o WorkOptions) *worker {
-	return &worker{c, c.g.Host().Task(c.unit.name, kind, name, c.unit.config.Logger), o}
+	return &worker{workerPool: c, task: c.g.Host().Task(c.unit.name, kind, name, c.unit.config.Logger), options: o}
 }
 
 // attempt runs application code and records the outcome in the metrics. It returns when the code
@@ -130,6 +132,16 @@ func (w *worker) attempt(ctx context.Context, id string, code func(context.Conte
 	}
 	w.count(id, err)
 	return done, err
+}
+
+// awaitReturn blocks until the code of an attempt has returned or the unit stops. returned is nil if no code was run.
+func (w *worker) awaitReturn(returned <-chan struct{}) {
+	if returned != nil {
+		select {
+		case <-returned:
+		case <-w.taking.Done():
+		}
+	}
 }
 
 type panicError struct {
@@ -194,15 +206,24 @@ func (w *worker) keepAlive(c *grid.Claim, lost func(error)) (release func()) {
 // expires.
 func (w *worker) releaseClaim(c *grid.Claim, o grid.NackOptions, changes ...grid.ChangePart) {
 	err := c.Nack(w.leaving, o, changes...)
-	if len(changes) > 0 && err != nil && !errors.Is(err, grid.ErrFenced) && !isTransient(err) {
+	if len(changes) > 0 && err == nil {
+		w.unrecorded.Store(false)
+	}
+	if len(changes) > 0 && refusesChanges(err) {
 		refused := err
 		if err = c.Nack(w.leaving, o); err == nil {
+			w.unrecorded.Store(!errors.Is(refused, grid.ErrTooLarge))
 			w.task.WarnOnce(hosting.Topic{Space: c.Space}, "the error of an attempt cannot be recorded in its entry", "error", refused)
 		}
 	}
 	if err != nil && !errors.Is(err, grid.ErrFenced) {
 		w.task.Log(hosting.Failed, "an entry cannot be given back, and waits for its lease to end", "key", string(c.Entry.Key), "error", err)
 	}
+}
+
+// refusesChanges reports whether a nack that has failed with err might succeed without its changes.
+func refusesChanges(err error) bool {
+	return err != nil && !errors.Is(err, grid.ErrFenced) && !isTransient(err)
 }
 
 // idle handles a poll that returned no work. It logs unexpected errors and backs off.

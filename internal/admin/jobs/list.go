@@ -19,6 +19,9 @@ const (
 	MaxLimit     = space.MaxOps
 )
 
+// dueSlack is how much later than a recorded due time a delay may end, and still stand for that time.
+const dueSlack = time.Second
+
 // State is the state of a job.
 type State string
 
@@ -39,7 +42,7 @@ var claimStates = map[State]space.JobState{Dead: space.JobReady, Running: space.
 type Job struct {
 	Key   json.RawMessage `json:"key"` // as in the HTTP API
 	State State           `json:"state"`
-	// Attempts counts the failed attempts. For a dead job it is 0 unless a worker has recorded them.
+	// Attempts counts the failed attempts. For a dead job without a record of them, it is the queue's limit.
 	Attempts int               `json:"attempts"`
 	Due      time.Time         `json:"due,omitzero"` // of a waiting job
 	Failure  *jobstate.Failure `json:"failure,omitempty"`
@@ -93,6 +96,7 @@ func invalid(detail, hint string) error {
 type part struct {
 	state     State
 	partition space.PartitionID
+	from      uint64 // the first order number
 	limit     int
 	result    space.Result
 }
@@ -126,7 +130,7 @@ func (q *Queue) List(ctx context.Context, s Selection) (*Listing, error) {
 	}
 	for _, p := range parts {
 		for i := range p.result.Entries {
-			job, err := jobOf(&p.result.Entries[i], p.state, q.g.Wall())
+			job, err := q.jobOf(&p.result.Entries[i], p.state, q.g.Wall())
 			if err != nil {
 				return nil, err
 			}
@@ -157,7 +161,7 @@ func (q *Queue) read(ctx context.Context, parts []*part, key []byte) (err error)
 	}
 	b := q.g.NewBatch()
 	for _, p := range parts {
-		op := space.Op{Code: space.OpReadJobs, Space: q.def.ID, Key: key, Target: uint64(claimStates[p.state]), Limit: p.limit}
+		op := space.Op{Code: space.OpReadJobs, Space: q.def.ID, Key: key, Target: uint64(claimStates[p.state]), Match: space.Seq(p.from), Limit: p.limit}
 		if p.state == Dead {
 			op.Space = q.def.DeadLetter
 		}
@@ -172,22 +176,40 @@ func (q *Queue) read(ctx context.Context, parts []*part, key []byte) (err error)
 	return err
 }
 
-func jobOf(e *space.Entry, state State, now time.Time) (j Job, err error) {
+func (q *Queue) jobOf(e *space.Entry, state State, now time.Time) (j Job, err error) {
 	j = Job{State: state, Attempts: e.Attempts}
-	value := msgp.AppendBytes(nil, e.Value)
-	if e.Kind == space.KindFields {
-		value, j.Failure, j.Due = jobstate.Strip(e.Value), jobstate.FailureOf(e.Value), jobstate.DueOf(e.Value)
+	value, fields := msgp.AppendBytes(nil, e.Value), fieldsOf(e)
+	if fields != nil {
+		value = jobstate.Strip(fields)
 	}
-	if state == Dead && j.Failure != nil {
+	if state != Dead {
+		j.Failure = jobstate.Explain(fields, e.Attempts)
+	} else if j.Failure = jobstate.ExplainDead(fields, q.def.MaxAttempts); j.Failure != nil {
 		j.Attempts = j.Failure.Attempts
 	}
-	if state != Waiting {
-		j.Due = time.Time{}
-	} else if returns := now.Add(time.Duration(e.Deadline)); returns.After(j.Due) {
-		j.Due = returns.UTC().Truncate(time.Millisecond)
+	if state == Waiting {
+		j.Due = dueOf(e, now)
 	}
 	if j.Key, err = msgp.AppendJSON(nil, msgp.AppendString(nil, e.Key)); err == nil {
 		j.Value, err = msgp.AppendJSON(nil, value)
 	}
 	return j, err
+}
+
+// fieldsOf returns the value of an entry if it can have the reserved fields, and otherwise nil.
+func fieldsOf(e *space.Entry) []byte {
+	if e.Kind != space.KindFields {
+		return nil
+	}
+	return e.Value
+}
+
+// dueOf returns when a delayed entry of a listing is due: at the end of its delay, unless it has recorded a later time.
+func dueOf(e *space.Entry, now time.Time) time.Time {
+	due := jobstate.DueOf(fieldsOf(e))
+	// The delay of a rescheduled job has begun with its command, a moment after its length was worked out.
+	if returns := now.Add(time.Duration(e.Deadline)); returns.Sub(due) > dueSlack {
+		return returns.UTC().Truncate(time.Millisecond)
+	}
+	return due
 }

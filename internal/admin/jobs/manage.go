@@ -100,14 +100,14 @@ func (q *Queue) DiscardAll(ctx context.Context) (Outcome, error) {
 }
 
 func (q *Queue) revive(ctx context.Context, e *space.Entry) error {
-	write := space.Op{Code: space.OpWrite, Mode: space.ModeInsert, Space: q.def.ID, Key: e.Key, Kind: e.Kind, Value: e.Value}
+	write := space.Op{Code: space.OpWrite, Mode: space.ModeInsert, Space: q.def.ID, Key: space.OriginalKey(e.Key), Kind: e.Kind, Value: e.Value}
 	if e.Kind == space.KindFields {
 		write.Value = jobstate.Strip(e.Value)
 	}
 	_, err := q.atomically(ctx, q.takeDead(e), write)
 	if errors.Is(err, grid.ErrExists) || errors.Is(err, grid.ErrClaimed) {
 		return &space.Error{
-			Code: space.CodeExists, Detail: fmt.Sprintf("queue %q has another job %q, so the dead one stays", q.def.Name, e.Key),
+			Code: space.CodeExists, Detail: fmt.Sprintf("queue %q has another job %q, so the dead one stays", q.def.Name, write.Key),
 			Hint: "retry when that job is done, or cancel one of the two",
 		}
 	}
@@ -218,12 +218,16 @@ func (q *Queue) explain(key []byte, what string, err error) error {
 	return err
 }
 
-// Bury moves a claimed job to the dead-letter space at once, with a new value. If that fails, the claim
-// remains.
+// Bury moves a claimed job to the dead-letter space at once, with a new value. If an earlier dead job has its
+// key, it gets a [space.DeadLetterKey]. If that fails, the claim remains.
 func (q *Queue) Bury(ctx context.Context, c *grid.Claim, value []byte) error {
 	ack := q.op(space.OpAck, c.Entry.Key)
 	ack.Token = c.Token
 	write := space.Op{Code: space.OpWrite, Mode: space.ModeInsert, Space: q.def.DeadLetter, Key: c.Entry.Key, Kind: c.Entry.Kind, Value: value}
 	_, err := q.atomically(ctx, ack, write)
+	if errors.Is(err, grid.ErrExists) || errors.Is(err, grid.ErrClaimed) {
+		write.Key = space.DeadLetterKey(c.Entry.Key, c.Entry.Version)
+		_, err = q.atomically(ctx, ack, write)
+	}
 	return err
 }

@@ -82,7 +82,7 @@ func withKey(def *space.Definition, key, fields []byte) ([]byte, error) {
 	}
 	v, ok := msgp.Field(fields, def.Key)
 	switch {
-	case says(v, key), !msgp.IsCanonical(fields):
+	case says(v, key), !msgp.IsCanonical(fields), ok && says(v, space.OriginalKey(key)): // the last is a second dead letter of its key
 		return fields, nil
 	case ok && msgp.KindOf(v) != msgp.Nil:
 		return nil, refuse(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, def.Key, excerpt(v))

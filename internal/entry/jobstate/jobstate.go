@@ -21,12 +21,21 @@ const (
 // MaxErrorBytes limits the recorded text of an error. A longer one is cut and ends with an ellipsis.
 const MaxErrorBytes = 1024
 
+// The errors that stand for an attempt without a record. The second is for a job that has no record at all, which may
+// also be that of a consumer that keeps none.
+const (
+	interruptedText = "the attempt ended without a result: its process died, or lost its claim"
+	unrecordedText  = "no error is recorded: the process died, lost its claim, or does not record errors"
+)
+
 // Failure describes the failed attempts of a job.
 type Failure struct {
 	Error    string    `json:"error"`    // of the last one
 	Attempts int       `json:"attempts"` // up to and including the last one
-	First    time.Time `json:"first"`
-	Last     time.Time `json:"last"`
+	First    time.Time `json:"first,omitzero"`
+	Last     time.Time `json:"last,omitzero"`
+	// Retried says that the job had attempts left. In a dead job it means that a later attempt has no record.
+	Retried bool `json:"-"`
 }
 
 // FailureOf returns the failure that is recorded in a value, or nil.
@@ -37,7 +46,7 @@ func FailureOf(value []byte) *Failure {
 	}
 	return &Failure{
 		Error: shorten(field[string](record, "error")), Attempts: int(field[int64](record, "attempts")),
-		First: timeField(record, "first"), Last: timeField(record, "last"),
+		First: timeField(record, "first"), Last: timeField(record, "last"), Retried: field[bool](record, "retried"),
 	}
 }
 
@@ -51,9 +60,51 @@ func Failed(value []byte, earlier int, err error, now time.Time) *Failure {
 	return f
 }
 
+// Interrupted returns the record for the last of a job's attempts if its value has none, and otherwise nil. now stands
+// for the time of that attempt, and may be zero.
+func Interrupted(value []byte, attempts int, now time.Time) *Failure {
+	f := &Failure{Error: interruptedText, Attempts: attempts, First: now, Last: now, Retried: true}
+	switch before := FailureOf(value); {
+	case attempts == 0, before != nil && before.Attempts == attempts:
+		return nil
+	case before != nil:
+		f.First = before.First
+	}
+	return f
+}
+
+// Explain returns why a job has failed last, or nil if it has had no attempt. If no worker has recorded that attempt,
+// the result says so, and has no time.
+func Explain(value []byte, attempts int) *Failure {
+	recorded, f := FailureOf(value), Interrupted(value, attempts, time.Time{})
+	if f == nil {
+		return recorded
+	}
+	if recorded == nil {
+		f.Error = unrecordedText
+	}
+	return f
+}
+
+// ExplainDead is Explain for a dead job, whose entry has no count of attempts. limit is that of its queue.
+func ExplainDead(value []byte, limit int) *Failure {
+	switch recorded := FailureOf(value); {
+	case recorded == nil:
+		return Explain(value, limit)
+	case recorded.Retried:
+		return Explain(value, max(limit, recorded.Attempts+1))
+	default:
+		return recorded
+	}
+}
+
 // Fields returns the content of FailureField.
 func (f *Failure) Fields() map[string]any {
-	return map[string]any{"error": f.Error, "attempts": f.Attempts, "first": f.First, "last": f.Last}
+	fields := map[string]any{"error": f.Error, "attempts": f.Attempts, "first": f.First, "last": f.Last}
+	if f.Retried {
+		fields["retried"] = true
+	}
+	return fields
 }
 
 // In returns a copy of a value with f recorded in it.
@@ -89,7 +140,7 @@ func shorten(text string) string {
 }
 
 // field returns a field of a map, or the zero value if it is absent or has another type.
-func field[T string | int64 | time.Time](value []byte, name string) (v T) {
+func field[T string | int64 | bool | time.Time](value []byte, name string) (v T) {
 	if b, ok := msgp.Field(value, name); ok {
 		if decoded, err := msgp.Decode(b); err == nil {
 			v, _ = decoded.(T)

@@ -21,6 +21,9 @@ type Host struct {
 	keyspace   pubsub.Keyspace
 	portCounts PortCounts
 
+	// Jobs is shared by the workers of all queues.
+	Jobs JobGate
+
 	// Starting, if not nil, is a check of /readyz for work that the process does once at its start.
 	// It is set before the HTTP port is served.
 	Starting func() error
