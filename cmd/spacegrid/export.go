@@ -30,8 +30,11 @@ The export is a snapshot of one moment, so it has all or nothing of each transac
 a member fails meanwhile, an export to a file starts again, and one to standard output
 fails. With --consistent=false it goes on instead, but is not of one moment.
 
-The export omits leases, entries that are currently claimed, and the definition of the
-space. To keep those too, use spacegrid store snapshot and spacegrid store load.
+A job that is waiting has its due time beside its key and value, as "$due", and waits again
+after an import. An entry that a worker has claimed is exported as a ready one.
+
+The export omits leases, counts of attempts, and the definition of the space. To keep
+those too, use spacegrid store snapshot and spacegrid store load.
 
 With only a FILE that ends in .rdb, or with --format rdb, the export is a dump of all Redis
 databases at one moment, with expiries and consumer groups. Redis 7.0 and later, Valkey

@@ -133,13 +133,23 @@ func (x *dumpExporter) database(ctx context.Context, number int, def *space.Defi
 		}
 		return err
 	}
-	for page, err := range x.s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: def.Archives()}) {
-		if err == nil {
-			err = x.s.Expand(ctx, def.ID, page, entry, elements)
+	parts, err := x.s.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	claimed := 0
+	// A scan of hidden entries would not notice that a reader is still loading.
+	for page, err := range x.s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: def.Archives(), Hidden: def.Source.Number == 0}) {
+		visible, hidden := splitHidden(def, parts, page)
+		if claimed += len(hidden); err == nil {
+			err = x.s.Expand(ctx, def.ID, visible, entry, elements)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	if claimed > 0 {
+		x.progress.notef("warning: claimed or delayed entries of database %d are left out: %d; spacegrid export %s has them", number, claimed, def.Name)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -31,7 +32,8 @@ const (
 type entryLine struct {
 	key   []byte // nil if the line does not say it
 	kind  grid.Kind
-	value []byte // of a structure: its request
+	value []byte    // of a structure: its request
+	due   time.Time // of a waiting job
 	// structure is set if kind is that of one.
 	structure *structureLine
 }
@@ -88,6 +90,17 @@ func appendValue(dst []byte, e *grid.Entry) ([]byte, error) {
 func parseLine(def *space.Definition, text []byte) (entryLine, error) {
 	parts := members(text, lineKey, lineValue)
 	if parts == nil {
+		parts = members(text, lineDue, lineKey, lineValue)
+	}
+	var due time.Time
+	if len(parts) == 3 {
+		var err error
+		if due, err = parseDue(parts[0]); err != nil {
+			return entryLine{}, err
+		}
+		parts = parts[1:]
+	}
+	if parts == nil {
 		if l, ok, err := parseStructureLine(text); ok {
 			return l, err
 		}
@@ -109,6 +122,7 @@ func parseLine(def *space.Definition, text []byte) (entryLine, error) {
 	if err != nil {
 		return entryLine{}, fmt.Errorf("%s: %w", lineValue, err)
 	}
+	l.due = due
 	return l, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
@@ -35,13 +36,16 @@ type exporter struct {
 	w        *bufio.Writer
 	progress *progress
 	rows     int
+	jobs     hiddenJobs
 }
 
 // export writes the entries of a space, a line each, and the elements of its structures.
 func (a *app) export(ctx context.Context, x exporter, out io.Writer, consistent bool) error {
 	x.w, x.progress = bufio.NewWriter(out), newProgress(a, 0, func() int64 { return 0 })
+	x.openJobs(ctx)
 	var err error
-	if consistent && x.g.Router().State().Level >= space.LevelStructures && x.def.CheckStructures() == nil {
+	// A query knows the rules for the spaces of readers, and eventual ones have neither structures nor claims.
+	if consistent && jobs.Supported(x.g) && x.def.Mode != space.Eventual && x.def.Source.Number == 0 {
 		err = x.fromSnapshot(ctx)
 	} else {
 		err = x.fromQuery(ctx, consistent)
@@ -50,10 +54,11 @@ func (a *app) export(ctx context.Context, x exporter, out io.Writer, consistent 
 		return err
 	}
 	x.progress.end(x.rows)
+	x.tellOfJobs()
 	return x.w.Flush()
 }
 
-// fromSnapshot reads entries and elements of one moment.
+// fromSnapshot reads entries, hidden ones included, and elements of one moment.
 func (x *exporter) fromSnapshot(ctx context.Context) error {
 	s, err := cluster.NewSnapshots(x.g.Router(), nil).Take(ctx, x.def.ID)
 	if err != nil {
@@ -62,9 +67,17 @@ func (x *exporter) fromSnapshot(ctx context.Context) error {
 	defer s.Release()
 	entry := func(e *space.Entry) error { return x.entry(&grid.Entry{Key: e.Key, Kind: e.Kind, Value: e.Value}) }
 	elements := func(root *space.Entry, page []structure.Element) error { return x.elements(root.Key, root.Kind, page) }
-	for page, err := range s.Scan(ctx, snapshot.Query{Space: x.def.ID, Archive: x.def.Archives()}) {
+	parts, err := s.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	for page, err := range s.Scan(ctx, snapshot.Query{Space: x.def.ID, Archive: x.def.Archives(), Hidden: true}) {
+		visible, hidden := splitHidden(x.def, parts, page)
 		if err == nil {
-			err = s.Expand(ctx, x.def.ID, page, entry, elements)
+			err = s.Expand(ctx, x.def.ID, visible, entry, elements)
+		}
+		if err == nil {
+			err = x.claimed(ctx, hidden)
 		}
 		if err != nil {
 			return err
@@ -73,10 +86,30 @@ func (x *exporter) fromSnapshot(ctx context.Context) error {
 	return nil
 }
 
+// splitHidden separates the claimed entries of a page from the visible ones, and drops those whose lease had ended.
+// parts are all partitions of the snapshot, in order.
+func splitHidden(def *space.Definition, parts []snapshot.Part, page []space.Entry) (visible []space.Entry, hidden []jobs.Hidden) {
+	for _, e := range page {
+		switch {
+		case e.Claimed:
+			hidden = append(hidden, jobs.Hidden{Entry: e})
+		case e.Deadline == space.Never || e.Deadline > parts[def.PartitionOf(e.Key, len(parts))].Clock:
+			visible = append(visible, e)
+		}
+	}
+	return visible, hidden
+}
+
+// fromQuery reads the visible entries by a query. It lists the hidden ones before and after that, so that it also gets
+// those which are claimed or released meanwhile.
 func (x *exporter) fromQuery(ctx context.Context, consistent bool) error {
+	done := map[string]bool{}
+	if err := x.listed(ctx, done); err != nil {
+		return err
+	}
 	for e, err := range x.g.Query(ctx, x.def.Name, nil, grid.QueryOptions{AllowScan: true, Archive: x.def.Archives(), Consistent: consistent}) {
 		switch {
-		case err != nil:
+		case err != nil, done[string(e.Key)]:
 		case e.Kind.IsStructure():
 			err = x.current(ctx, &e)
 		default:
@@ -85,8 +118,11 @@ func (x *exporter) fromQuery(ctx context.Context, consistent bool) error {
 		if err != nil {
 			return err
 		}
+		if x.def.MaxAttempts > 0 { // only for a queue is it worth the memory to avoid a second line
+			done[string(e.Key)] = true
+		}
 	}
-	return nil
+	return x.listed(ctx, done)
 }
 
 // current writes a structure as it is now, which may differ from what its entry has said.
@@ -121,9 +157,14 @@ func (x *exporter) entry(e *grid.Entry) (err error) {
 	if err != nil {
 		return err
 	}
+	return x.line(line)
+}
+
+// line writes the line of an entry.
+func (x *exporter) line(line []byte) error {
 	x.rows++
 	x.progress.at(x.rows)
-	_, err = x.w.Write(append(line, '\n'))
+	_, err := x.w.Write(append(line, '\n'))
 	return err
 }
 

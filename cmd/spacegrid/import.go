@@ -75,6 +75,7 @@ rejected. --type COLUMN=bytes reads PostgreSQL's bytea.
 
 JSON input may be JSON lines, one array, or concatenated objects. A line of the form
 {"$key":…,"$value":…}, as written by spacegrid export, recreates the original entry.
+With "$due", it is a job that waits until that time.
 A space created for such lines, without --key, accepts both fields and bytes.
 
 Without a key, every row becomes a separate entry, even if rows are identical, and the
@@ -361,6 +362,7 @@ type importedRow struct {
 	row       int
 	generated bool // its key
 	at        int  // in ops
+	hiddenAt  int  // in ops, of what hides a waiting job; 0 for other rows
 }
 
 func (im *importer) run(ctx context.Context) error {
@@ -494,7 +496,10 @@ func (im *importer) conform(l *entryLine) ([]byte, error) {
 	if l.structure != nil {
 		return l.value, im.open.follow(&im.def, l)
 	}
-	value, err := declared.Value(&im.def, l.key, l.kind, l.value)
+	value, err := l.withDue(&im.def)
+	if err == nil {
+		value, err = declared.Value(&im.def, l.key, l.kind, value)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -516,12 +521,12 @@ func (im *importer) write(ctx context.Context) error {
 	}
 	b := im.ops
 	for i := range im.batch {
-		im.batch[i].at = im.batch[i].add(b, im.def.ID)
+		im.addRow(&im.batch[i])
 	}
 	if err := im.g.Run(ctx, b); err != nil {
 		return err
 	}
-	var failed error
+	failed := im.delayJobs(ctx)
 	for i := range im.batch {
 		r := &im.batch[i]
 		// Rows go to many partitions: behind one that fails others are written.

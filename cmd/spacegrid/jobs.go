@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
 func (a *app) jobsCommand() *cobra.Command {
@@ -41,6 +42,13 @@ func (a *app) withQueue(ctx context.Context, name string, fn func(context.Contex
 		}
 		return fn(ctx, q)
 	})
+}
+
+// noteObstacle warns if a space is a queue whose settings keep it from running its jobs, or from keeping them.
+func (a *app) noteObstacle(def *space.Definition) {
+	if o := jobstate.ObstacleOf(def); o != nil && def.MaxAttempts > 0 {
+		a.Notef("warning: queue %s %s. %s", def.Name, o.Says, o.Do)
+	}
 }
 
 func (a *app) jobsListCommand() *cobra.Command {

@@ -265,6 +265,7 @@ the mode of a space cannot be changed.`,
 				}
 				if err == nil {
 					a.noteOtherTypes(ctx, g, def.Name, change.AddFields)
+					a.noteObstacle(&def)
 				}
 				return err
 			})
