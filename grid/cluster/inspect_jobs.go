@@ -21,6 +21,14 @@ func queuesOf(s *State) (queues []*space.Definition) {
 	return queues
 }
 
+// obstacleOf returns what keeps a space from being a reliable queue, or nil if nothing does or it is no queue.
+func obstacleOf(def *space.Definition) *jobstate.Obstacle {
+	if def.MaxAttempts == 0 {
+		return nil
+	}
+	return jobstate.ObstacleOf(def)
+}
+
 // sampleJobs adds the queues and schedules of a group to its content, and reports whether it could.
 func (in inspector) sampleJobs(ctx context.Context, g GroupID, content *overview.Content) bool {
 	s, h := in.n.control.State(), in.n.groups[g].Load()
@@ -55,7 +63,9 @@ func (in inspector) jobsIn(p *space.Partition, def *space.Definition) overview.J
 		return false
 	})
 	if e, ok := p.RecentEntry(def.DeadLetter); ok {
-		jobs.Failure = jobstate.FailureOf(e.Value)
+		if jobs.Failure = jobstate.FailureOf(e.Value); jobs.Failure != nil {
+			jobs.Failure = jobstate.ExplainDead(e.Value, def.MaxAttempts)
+		}
 	}
 	return jobs
 }

@@ -143,7 +143,8 @@ func (in inspector) sizes(g GroupID, used map[space.ID]bool) map[string]overview
 			if int(id) >= len(s.Table) || s.Table[id] != g {
 				continue // it is moving, and is counted in the other group
 			}
-			size.Entries += int64(p.Count(spaces[i].ID))
+			hidden := int64(p.CountHidden(spaces[i].ID))
+			size.Entries, size.Hidden = size.Entries+int64(p.Count(spaces[i].ID))+hidden, size.Hidden+hidden
 			size.Bytes += p.Resident(spaces[i].ID)
 		}
 		if size.Entries > 0 {
@@ -176,7 +177,7 @@ func (in inspector) Agreed() *overview.View {
 		v.Partitions[move.Partition].To = int(move.To)
 	}
 	for i := range s.Spaces {
-		v.Spaces = append(v.Spaces, overview.Space{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit})
+		v.Spaces = append(v.Spaces, overview.Space{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit, Obstacle: obstacleOf(&s.Spaces[i])})
 	}
 	for _, r := range s.Readers {
 		v.Readers = append(v.Readers, overview.NewReader(r.Name, r.Kind))

@@ -3,7 +3,7 @@ package cluster
 // spaceView is a space as Inspect("spaces") shows it.
 type spaceView struct {
 	Name    string `json:"name"`
-	Entries int    `json:"entries"` // on this member, all replicas
+	Entries int    `json:"entries"` // on this member, all replicas, claimed and delayed ones included
 	// Archived counts the entries that exist only in the stores. The entries in memory take
 	// MemoryBytes. MemoryLimit is the limit that applies if this member hosts every partition.
 	Archived    int   `json:"archived,omitempty"`
@@ -35,7 +35,7 @@ func (in inspector) spaceViews() []spaceView {
 				continue
 			}
 			for _, p := range h.fsm.all() {
-				v.Entries += p.Count(id)
+				v.Entries += p.Count(id) + p.CountHidden(id)
 				v.Archived += p.ArchivedCount(id)
 				v.MemoryBytes += p.Resident(id)
 			}

@@ -42,6 +42,21 @@ func jobsOld(v *View, raise func(Alarm)) {
 	}
 }
 
+func queueUnfit(v *View, raise func(Alarm)) {
+	for _, s := range v.Spaces {
+		if o := s.Obstacle; o != nil {
+			a := Alarm{
+				Where: "queue " + s.Name, Says: fmt.Sprintf("Queue %s %s.", s.Name, o.Says),
+				Do: o.Do + " To see the readers:", Command: v.command("reader status"),
+			}
+			if o.Flags != "" {
+				a.Do, a.Command = o.Do+" For example:", v.command("space alter "+shellWord(s.Name)+" "+o.Flags)
+			}
+			raise(a)
+		}
+	}
+}
+
 func scheduleLate(v *View, raise func(Alarm)) {
 	now := v.At
 	for _, m := range v.Members {

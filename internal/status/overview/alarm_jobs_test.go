@@ -17,6 +17,9 @@ var jobConditions = map[string]func(*View, *Member){
 	"jobs-old queue mails": func(v *View, _ *Member) {
 		v.Queues = []Queue{{"mails", Jobs{Ready: 1, OldestSeconds: OldJob.Seconds()}}}
 	},
+	"queue-unfit queue mails": func(v *View, _ *Member) {
+		v.Spaces = []Space{{Name: "mails", Obstacle: jobstate.ObstacleOf(&space.Definition{MemoryLimit: 1 << 20})}}
+	},
 	"schedule-late schedule shop/gone, schedule-late schedule shop/retried": func(v *View, _ *Member) {
 		late := v.At.Add(-LateRun)
 		v.Schedules = []jobstate.Schedule{

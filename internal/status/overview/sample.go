@@ -81,6 +81,8 @@ type Content struct {
 type Size struct {
 	Entries int64 `json:"entries"`
 	Bytes   int64 `json:"bytes"` // in memory
+	// Hidden counts those of Entries that are claimed or delayed, which reads do not find.
+	Hidden int64 `json:"hidden,omitempty"`
 }
 
 // SinkSample is how a member feeds a sink, under the names that its status of sinks has.

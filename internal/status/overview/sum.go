@@ -85,6 +85,7 @@ func (v *View) sumSpaces(content map[int]*Content) {
 			if c != nil {
 				s.Entries += c.Spaces[s.Name].Entries
 				s.Bytes += c.Spaces[s.Name].Bytes
+				s.Hidden += c.Spaces[s.Name].Hidden
 			}
 		}
 	}

@@ -119,6 +119,8 @@ type Space struct {
 	*Size
 	Rates *Rates      `json:"rates,omitempty"`
 	Views *SpaceViews `json:"views,omitempty"` // nil for a partitioned space
+	// Obstacle is set for a queue whose settings keep it from running its jobs, or from keeping them.
+	Obstacle *jobstate.Obstacle `json:"obstacle,omitempty"`
 }
 
 // Sink is one sink, over all members that answer.

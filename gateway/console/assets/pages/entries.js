@@ -3,7 +3,7 @@
 import { html } from '../third_party/htm-preact.js';
 import { path, read } from '../api.js';
 import { clip, command, count, isBytes, keyParameter, keyText, millis, some, valueText, word } from '../format.js';
-import { go, here, useLoad } from '../hooks.js';
+import { go, here, link, useLoad } from '../hooks.js';
 import { Command, Empty, Failure, Same, Table, submitted } from '../parts.js';
 import { Entry } from './entry.js';
 
@@ -55,6 +55,7 @@ export function Entries({ view, space, query }) {
     else go(address);
   }
   const entries = data?.entries ?? [];
+  const hidden = view?.spaces.find((s) => s.name === name)?.hidden;
   const args = `query ${word(name)}${where && ` --where ${word(where)}`}${order && ` --order=${word(order)}`}${scan && ' --allow-scan'}`;
   return html`
     <div class="spread">
@@ -78,7 +79,12 @@ export function Entries({ view, space, query }) {
       ...(entries.some((e) => 'lease_ms' in e) ? [['Expires in', (e) => ('lease_ms' in e ? millis(Number(e.lease_ms)) : 'never'), 'number dim']] : []),
       ['Version', (e) => valueText(e.version), 'number dim'],
     ]} />`}
-    ${data && !entries.length && !data.next && html`
+    ${hidden > 0 && html`
+      <p class="dim">
+        Not shown: ${some(hidden, 'entry that is', 'entries that are')} claimed or delayed.${' '}
+        ${view.queues?.some((q) => q.name === name) ? html`<a href=${link('units', { queue: name })}>Show the jobs</a>` : html`<code>${command(view, `jobs list ${word(name)}`)}</code>`}
+      </p>`}
+    ${data && !entries.length && !data.next && !(hidden > 0 && !queried) && html`
       <${Empty} title=${queried ? `Nothing ${data.memory_only ? 'in memory ' : ''}matches` : `No ${after && 'more '}entries`}>
         ${!queried && !after && html`<${Command} line=${command(view, `write ${word(name)} ${space.key ? '' : 'first '}${word(JSON.stringify({ [space.key ?? 'name']: 'first' }))}`)} />`}
       <//>`}

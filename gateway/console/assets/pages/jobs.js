@@ -11,7 +11,7 @@ const SHOWN = 25;
 
 const post = (queue, verb, body) => change('POST', path`spaces/${queue}/jobs/${verb}`, { body: JSON.stringify(body) });
 const when = (at) => (at ? moment(at) : '–');
-const failure = (f) => f && html`${clip(f.error, 300)}<small>${moment(f.last)}, attempt ${f.attempts}</small>`;
+const failure = (f) => f && html`${clip(f.error, 300)}<small>${f.last && `${moment(f.last)}, `}attempt ${f.attempts}</small>`;
 
 /** The jobs of a queue in one state. A listing goes through the log, so only that of dead jobs follows their count. */
 function Jobs({ queue, state, onChange }) {

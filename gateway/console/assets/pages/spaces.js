@@ -22,7 +22,7 @@ function List({ view }) {
     <${Failure} error=${error} />
     <${Table} label="Spaces" rows=${spaces} id=${(s) => s.name} columns=${[
       ['Space', (s) => html`<a href=${link('spaces', { space: s.name })}>${s.name}</a>`],
-      ['Entries', (s) => count(s.entries), 'number'],
+      ['Entries', (s) => html`${count(s.entries)}${s.hidden > 0 && html`<small>${count(s.hidden)} claimed or delayed</small>`}`, 'number'],
       ['Reads/s', (s) => short(s.rates?.reads), 'number'],
       ['Writes/s', (s) => short(s.rates?.writes), 'number'],
       ['Memory', (s) => html`<${Bar} share=${s.bytes / largest} />${bytes(s.bytes)}${s.memory_limit && ` of ${bytes(s.memory_limit)}`}`],
@@ -68,6 +68,7 @@ function Space({ view, query }) {
     <div class="spread">
       <${Heading} title=${html`<a href=${link('spaces')}>Spaces</a><span class="slash">/</span>${name}`}>
         ${size?.entries >= 0 && `${some(size.entries, 'entry', 'entries')} · ${bytes(size.bytes)} in memory`}
+        ${size?.hidden > 0 && ` · ${count(size.hidden)} claimed or delayed`}
       <//>
       <${Tabs} label="Space" items=${tabs.map(([text, tab]) => [text, link('spaces', { space: name, tab }), tab === chosen])} />
     </div>
