@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: "Jobs of a queue are not being claimed in time"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridQueueUnfit
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="queue-unfit"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The settings of a queue keep its jobs from running, or delete them"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridScheduleLate
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="schedule-late"}) == 1
         for: 5m

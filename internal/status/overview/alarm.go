@@ -68,6 +68,7 @@ func Kinds() []Kind {
 		{"space-filling", false, 15 * minute, "A replicated or eventual space is near its maximum size", eachViewed(spaceFilling)},
 		{"jobs-dead", false, minute, "A queue has jobs that are out of attempts", jobsDead},
 		{"jobs-old", false, 5 * minute, "Jobs of a queue are not being claimed in time", jobsOld},
+		{"queue-unfit", false, minute, "The settings of a queue keep its jobs from running, or delete them", queueUnfit},
 		{"schedule-late", false, 5 * minute, "A scheduled run keeps failing, or no process runs it", scheduleLate},
 		unitKind("unit-failing", "The processes of a unit keep ending, or do not become ready",
 			"Read that log and fix the cause, or update the program. Restarts go on by themselves. Then check:"),

@@ -65,6 +65,13 @@ func jobsOld(t *testing.T) trouble {
 	return trouble{s, "queue mails", func() { s.work(mailer(mended)) }}
 }
 
+func queueUnfit(t *testing.T) trouble {
+	s := start(t, 1)
+	s.work(mailer(new(atomic.Bool)))
+	s.run(`spacegrid space alter mails --memory-limit 64MiB`)
+	return trouble{s, "queue mails", nil}
+}
+
 func scheduleLate(t *testing.T) trouble {
 	s, mended, u := start(t, 1), new(atomic.Bool), processingunit.New("post")
 	processingunit.Every(u, "report", "@every 2s", failsUntil[processingunit.Tick](mended), processingunit.WorkOptions{Pause: time.Minute})

@@ -24,7 +24,7 @@ var released = flag.String("released", "", "the program of an earlier release")
 
 // troubles bring the alarms about, by their names. The first member is the one that is looked at.
 var troubles = map[string]func(*testing.T) trouble{
-	"jobs-dead": jobsDead, "jobs-old": jobsOld, "schedule-late": scheduleLate,
+	"jobs-dead": jobsDead, "jobs-old": jobsOld, "queue-unfit": queueUnfit, "schedule-late": scheduleLate,
 	"majority-lost": func(t *testing.T) trouble {
 		s := start(t, 3)
 		s.Kill(s.Member(1), s.Member(2))
