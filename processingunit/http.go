@@ -20,6 +20,10 @@ import (
 // the unit's instances, and answers 503 with Retry-After when the queue is full. It serves upgrades, event
 // streams and bodies that are chunked or larger than 1 MiB itself. A GET or HEAD whose instance fails is
 // retried on another; any other request then gets 502.
+//
+// Upgrades and event streams count against Config.Streams instead of Config.Runs once they are open. A read
+// of the body fails after 30 seconds without data, and a write after a minute in which the client accepts
+// none, unless the handler sets that deadline itself with an http.ResponseController.
 func (u *Unit) HTTP(pattern string, handler http.Handler) {
 	u.add("route", pattern, func() {
 		u.instance.patterns.Handle(pattern, handler)

@@ -121,6 +121,7 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 	spec := dispatch.Spec{
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,
+		Streams:   cmp.Or(c.Streams, defaultStreams),
 		Services:  map[string]dispatch.Service{},
 		Views:     func() (time.Duration, error) { return oldestView(views) },
 		Totals:    func() dispatch.Totals { return host.Totals(u.name) },

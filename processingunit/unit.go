@@ -46,6 +46,9 @@ type Config struct {
 	// and retried until they time out with grid.ErrUnavailable. Services and routes have a separate queue
 	// of the same size, beyond which they fail at once.
 	Waiting int
+	// Streams limits the open event streams, upgraded connections and [Live] subscriptions of the unit's
+	// routes; default 10,000. They do not count against Runs. Further ones get 503.
+	Streams int
 	// Timeout limits one run of a handler. On timeout its context is cancelled, its transaction is
 	// discarded, and the caller gets a refusal with the code "timeout". The default is 5 seconds for a
 	// [Method] or a [Service], and no timeout for handlers added by [Handle]. Routes have none.
@@ -69,6 +72,7 @@ type Config struct {
 const (
 	defaultRuns    = 1024
 	defaultWaiting = 16384
+	defaultStreams = 10_000
 	defaultTimeout = 5 * time.Second
 	defaultGrace   = 5 * time.Second
 )
@@ -109,7 +113,7 @@ func New(name string) *Unit { return NewWith(name, Config{}) }
 
 // NewWith returns an empty unit with the given Config. It panics if a limit is negative.
 func NewWith(name string, c Config) *Unit {
-	if min(c.Runs, c.Waiting) < 0 || min(c.Timeout, c.Remember, c.Grace) < 0 {
+	if min(c.Runs, c.Waiting, c.Streams) < 0 || min(c.Timeout, c.Remember, c.Grace) < 0 {
 		panic(fmt.Sprintf("processingunit: a bound of unit %q is negative", name))
 	}
 	c.Remember, c.Grace = cmp.Or(c.Remember, hosting.DefaultRemember), cmp.Or(c.Grace, defaultGrace)

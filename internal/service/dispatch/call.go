@@ -112,6 +112,9 @@ type call struct {
 	unit, id string
 	body     []byte
 	exchange Exchange // of a route, where its request entered
+	stream   *Stream  // of a request that may stay open
+	// memberOnly marks a request that has entered at a member, and that no worker can take from it.
+	memberOnly bool
 	// emit passes on a part of a route's response, and emitted says that it has. It is nil for a service.
 	emit    func([]byte) error
 	emitted bool

@@ -117,11 +117,20 @@ type unit struct {
 	name string
 	balancer
 	meter   meter
+	pinned  meter          // of the calls that only this member can run, which are not reported
 	hosted  *Hosted        // nil if this process does not have the unit
 	waiting int            // the limit of the queue
 	senders map[string]int // forwarded calls in flight, by the member that sent them
 	// gone says when a target with a handler was last removed.
 	gone map[string]time.Time
+}
+
+// meterOf returns the meter that counts a call. What no worker could take must not ask for more workers.
+func (u *unit) meterOf(c *call) *meter {
+	if c.memberOnly {
+		return &u.pinned
+	}
+	return &u.meter
 }
 
 // Identity describes a process in the list of instances.

@@ -19,6 +19,7 @@
 // # Load
 //
 // Each call is counted once: as waiting where it is queued, and as running where it runs (meter.go).
+// Requests that a member cannot pass to a worker are not counted, and neither are open streams (stream.go).
 // A worker's figures travel with its offers. [Dispatcher.Loads] adds up those of all members (load.go).
 //
 // # Locks

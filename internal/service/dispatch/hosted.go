@@ -24,6 +24,7 @@ var errStopping = errors.New("the process is stopping")
 type Spec struct {
 	Unit, Version  string
 	Runs, Waiting  int
+	Streams        int
 	Timeout, Grace time.Duration
 	Services       map[string]Service
 	Routes         Routes
@@ -58,6 +59,8 @@ type Hosted struct {
 	stopping   bool
 	readySince time.Time
 	jobs       trend
+	streams    int // open ones
+	detached   int // handlers of streams that run without a slot
 }
 
 // Host makes a unit available for calls, and in a client attaches the process to a member as a worker.
@@ -125,7 +128,7 @@ func (h *Hosted) stop(grace time.Duration) {
 		d.announce()
 	}
 	d.mu.Unlock()
-	d.await(d.ctx, grace, func() bool { return h.target.inflight == 0 })
+	d.await(d.ctx, grace, func() bool { return h.target.inflight+h.detached == 0 })
 	if h.spec.Stopped != nil {
 		h.stopped.Do(h.spec.Stopped)
 	}
@@ -176,7 +179,7 @@ func (h *Hosted) instance() Instance {
 	d, now := h.d, h.d.now()
 	in := Instance{
 		Name: d.identity.Name, Worker: d.cfg.Self == nil, Version: h.spec.Version, Revision: d.identity.Revision, Host: hostname(), PID: os.Getpid(),
-		State: Ready, ReadySince: h.readySince.UTC(), Runs: h.spec.Runs, Grace: h.spec.Grace, JobSpaces: h.spec.JobSpaces,
+		State: Ready, ReadySince: h.readySince.UTC(), Runs: h.spec.Runs, Streams: h.streams, Grace: h.spec.Grace, JobSpaces: h.spec.JobSpaces,
 		Rates: h.unit.meter.rates(now), Totals: h.spec.Totals(), CPU: min(d.cpu.rate(now, cpuTotal(), window), 1),
 	}
 	if h.spec.Functions != nil {
@@ -198,12 +201,9 @@ func cpuTotal() float64 { return pace.ProcessTime().Seconds() / float64(runtime.
 // run runs a call that has a slot of the local target. The slot is freed when the code returns, so
 // code that was abandoned still counts.
 func (h *Hosted) run(caller context.Context, c *call) Reply {
-	h.d.mu.Lock()
-	h.unit.meter.advance(h.d.now())
-	h.unit.meter.running++
-	h.d.mu.Unlock()
+	h.begin(c)
 	if x := c.exchange; x != nil {
-		defer h.finish()
+		defer h.finish(c)
 		x.Serve(&runContext{Context: c.trace.BeginAttempt(caller), d: h.d, id: c.id}, c.body)
 		c.trace.EndAttempt("")
 		return Reply{}
@@ -226,7 +226,7 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 		r := Reply{Status: Indeterminate, Body: goexit}
 		defer func() {
 			c.trace.EndAttempt(r.Status.errorType())
-			h.finish()
+			h.finish(c)
 			done <- r
 		}()
 		r = serve(run)
@@ -253,10 +253,34 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 
 var goexit = []byte("the handler has ended its goroutine")
 
-func (h *Hosted) finish() {
+func (h *Hosted) begin(c *call) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	h.unit.meter.advance(h.d.now()).completed++
-	h.unit.meter.running--
+	m := h.unit.meterOf(c)
+	m.advance(h.d.now())
+	if m.running++; c.stream != nil {
+		c.stream.call = c
+	}
+}
+
+func (h *Hosted) finish(c *call) {
+	h.d.mu.Lock()
+	defer h.d.mu.Unlock()
+	if s := c.stream; s != nil {
+		if s.call = nil; s.detached {
+			h.detached--
+			h.d.active--
+			h.d.settled.Notify()
+			return
+		}
+	}
+	h.countEnd(c)
 	h.d.release(h.unit, &h.target, false)
+}
+
+// countEnd counts a running call as completed. The caller holds d.mu.
+func (h *Hosted) countEnd(c *call) {
+	m := h.unit.meterOf(c)
+	m.advance(h.d.now()).completed++
+	m.running--
 }

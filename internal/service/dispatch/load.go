@@ -79,6 +79,7 @@ type Instance struct {
 	Why        string        `json:"why,omitempty"`        // it is not ready
 	ReadySince time.Time     `json:"ready_since,omitzero"` // when it first was, by its own clock
 	Runs       int           `json:"runs"`
+	Streams    int           `json:"streams"` // open now
 	Grace      time.Duration `json:"grace_ns"`
 	Rates
 	CPU       float64  `json:"cpu"`      // the process's use as a share of its processors

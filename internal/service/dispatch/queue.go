@@ -108,6 +108,7 @@ func (d *Dispatcher) acquire(ctx context.Context, u *unit, c *call, until time.D
 	if !c.forwarded && !c.pinned && (t == nil || t.tier == tierPeer) {
 		d.pollPeers()
 	}
+	m := u.meterOf(c)
 	switch {
 	case t != nil:
 		d.active++
@@ -117,13 +118,13 @@ func (d *Dispatcher) acquire(ctx context.Context, u *unit, c *call, until time.D
 		d.announce()
 		return nil, failure(statusDeclined, "no room")
 	case !retried && u.queue.Len() >= u.waiting:
-		u.meter.advance(d.now()).rejected++
+		m.advance(d.now()).rejected++
 		return nil, failure(Unavailable, "unit %s is overloaded: %d calls are waiting already, so this one was not run", u.name, u.queue.Len())
 	}
 	d.active++
 	now := d.now()
-	u.meter.advance(now)
-	u.meter.waiting++
+	m.advance(now)
+	m.waiting++
 	c.trace.Enqueue()
 	w, timer := u.enqueue(&c.demand, retried), time.NewTimer(until-now)
 	defer timer.Stop()
@@ -137,8 +138,8 @@ func (d *Dispatcher) acquire(ctx context.Context, u *unit, c *call, until time.D
 	}
 	d.mu.Lock()
 
-	bucket := u.meter.advance(d.now())
-	u.meter.waiting--
+	bucket := m.advance(d.now())
+	m.waiting--
 	if t == nil && !u.dequeue(w) {
 		t = <-w.granted
 	}

@@ -24,9 +24,10 @@ type Exchange interface {
 // RouteCall is a request for a route.
 type RouteCall struct {
 	Pattern  string
-	ID       string // the client's idempotency key, if any
-	Pinned   bool   // it must run in this process
-	Body     []byte // nil if it is pinned
+	ID       string  // the client's idempotency key, if any
+	Pinned   bool    // it must run in this process
+	Body     []byte  // nil if it is pinned
+	Stream   *Stream // nil unless it asks for a stream, which is pinned
 	Exchange Exchange
 }
 
@@ -45,6 +46,7 @@ func (h *Hosted) Dispatch(ctx context.Context, r RouteCall) Reply {
 	reply := h.d.dispatch(ctx, h.unit, &call{
 		demand: demand{handler: routePrefix + r.Pattern, direct: true, pinned: r.Pinned},
 		unit:   h.spec.Unit, id: id, body: r.Body, exchange: r.Exchange, emit: r.Exchange.Emit,
+		stream: r.Stream, memberOnly: r.Pinned && h.Forwards(),
 	})
 	if reply.Status == statusDeclined {
 		reply.Status = Unavailable

@@ -23,7 +23,7 @@ import (
 const (
 	// partBytes is the size of the parts in which a forwarded response travels.
 	partBytes = 32 << 10
-	// bodyTimeout bounds reading the body of a request that may be forwarded.
+	// bodyTimeout bounds reading the body of a request that may be forwarded, and each read of any other.
 	bodyTimeout = 30 * time.Second
 	// maxText bounds a string in a forwarded message, which a dispatcher's frames already do.
 	maxText = 24 << 20
@@ -80,6 +80,9 @@ type exchange struct {
 	r       *http.Request
 	handler http.Handler
 	begun   bool // the status has been written
+
+	deadlines *deadlineWriter // nil if the server has none, or its own
+	stream    *streamWriter   // nil unless the request asks for a stream
 }
 
 // route returns the handler that dispatches the requests for a pattern.
@@ -89,36 +92,49 @@ func (t *Table) route(pattern string) http.Handler {
 		ctx, span := porttrace.Start(r, pattern, true)
 		defer span.End()
 		w = span.Observe(w)
-		x := &exchange{w: w, r: r, handler: handler}
-		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || !forwardable(r), Exchange: x}
+		x, stream := &exchange{w: w, r: r, handler: handler}, asksForStream(r)
+		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || stream || !hasSmallBody(r), Exchange: x}
+		if x.deadlines = newDeadlineWriter(w, r); x.deadlines != nil {
+			x.w = x.deadlines
+			defer x.deadlines.end()
+		}
 		if len(c.ID) > dispatch.MaxIDBytes {
 			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
 			return
 		}
 		if !c.Pinned && r.ContentLength > 0 {
 			var err error
-			if c.Body, err = readBody(w, r); err != nil {
+			if c.Body, err = readBody(x.w, r); err != nil {
 				http.Error(w, "the body of the request is incomplete", http.StatusBadRequest)
 				return
 			}
+		}
+		if stream {
+			if c.Stream = t.hosted.OpenStream(); c.Stream == nil {
+				w.Header().Set("Retry-After", "1")
+				http.Error(w, "this instance has as many open streams as it takes, and the request was not run", http.StatusServiceUnavailable)
+				return
+			}
+			x.stream = &streamWriter{ResponseWriter: x.w, stream: c.Stream}
+			defer x.stream.end()
 		}
 		x.finish(t.hosted.Dispatch(ctx, c))
 	})
 }
 
-// forwardable reports whether a request may run in another process. An event stream stays, because it
-// would end with its worker.
-func forwardable(r *http.Request) bool {
-	return r.ContentLength >= 0 && r.ContentLength <= dispatch.MaxBodyBytes && r.Method != http.MethodConnect &&
-		r.Header.Get("Upgrade") == "" && !strings.Contains(r.Header.Get("Accept"), "text/event-stream")
+// hasSmallBody reports whether the body of a request, if any, can be forwarded.
+func hasSmallBody(r *http.Request) bool {
+	return r.ContentLength >= 0 && r.ContentLength <= dispatch.MaxBodyBytes
 }
 
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	control := http.NewResponseController(w)
-	if control.SetReadDeadline(time.Now().Add(bodyTimeout)) == nil {
-		defer func() { _ = control.SetReadDeadline(time.Time{}) }() // it has just worked
+	_ = control.SetReadDeadline(time.Now().Add(bodyTimeout)) // a recorder in a test has no deadlines
+	body, err := io.ReadAll(io.LimitReader(r.Body, dispatch.MaxBodyBytes))
+	if err == nil { // otherwise the server would wait for the rest before it responds
+		_ = control.SetReadDeadline(time.Time{})
 	}
-	return io.ReadAll(io.LimitReader(r.Body, dispatch.MaxBodyBytes))
+	return body, err
 }
 
 // Idempotent reports whether HTTP allows a proxy to repeat the request without asking.
@@ -128,12 +144,29 @@ func (x *exchange) Idempotent() bool {
 
 // Serve runs the handler in this process. body is nil unless it has been read from the request.
 func (x *exchange) Serve(ctx context.Context, body []byte) {
-	r := x.r.WithContext(ctx)
+	w, r := x.w, x.r.WithContext(ctx)
 	if body != nil {
 		r.Body = io.NopCloser(bytes.NewReader(body))
+	} else if x.deadlines != nil {
+		r.Body = x.deadlines.body(r.Body)
+	}
+	if r.MultipartForm == nil { // otherwise it belongs to whoever has parsed it
+		defer removeUploads(r)
+	}
+	if x.stream != nil {
+		w = x.stream
+		defer time.AfterFunc(streamAfter, x.stream.stream.Detach).Stop()
 	}
 	x.begun = true
-	x.handler.ServeHTTP(x.w, r)
+	x.handler.ServeHTTP(w, r)
+}
+
+// removeUploads deletes the temporary files of a form. Package http does that only for the request that it has
+// made itself.
+func removeUploads(r *http.Request) {
+	if r.MultipartForm != nil {
+		_ = r.MultipartForm.RemoveAll() // as in package http: the response does not depend on it
+	}
 }
 
 // AppendHead appends the request without its body.
@@ -141,7 +174,12 @@ func (x *exchange) AppendHead(b []byte) []byte {
 	for _, s := range [...]string{x.r.Method, x.r.URL.RequestURI(), x.r.Host, x.r.RemoteAddr} {
 		b = wire.AppendString(b, s)
 	}
-	return appendHeader(b, x.r.Header)
+	header := x.r.Header
+	if header["Upgrade"] != nil { // an offer that is ignored, and that the other process could not accept
+		header = header.Clone()
+		header.Del("Upgrade")
+	}
+	return appendHeader(b, header)
 }
 
 // Emit passes a part of a forwarded response on to the client.
@@ -197,6 +235,7 @@ func (t *Table) ServeForwarded(ctx context.Context, request []byte, emit func([]
 			reply = dispatch.Reply{Status: dispatch.Indeterminate, Body: []byte("the handler has aborted its response")}
 		}
 	}()
+	defer removeUploads(r)
 	w := &forwardedWriter{header: http.Header{}, emit: emit}
 	t.local.ServeHTTP(w, r)
 	w.WriteHeader(http.StatusOK)
