@@ -23,6 +23,16 @@ func (s *Space[T]) checkOpen() error {
 // bound returns a filter with its values in the stored form of T's fields.
 func (s *Space[T]) bound(f Filter) Filter { return s.codec.Bind(s.current(), f) }
 
+// Resolve checks a condition and the names of some fields against T. It returns the condition with its values in the
+// stored form of T's fields, so that a watch selects what [Space.Query] does, and bytes that are equal for equal
+// conditions. It connects the space to package processingunit; applications rarely need it.
+func (s *Space[T]) Resolve(where Condition, fields ...string) (bound Condition, identity []byte, err error) {
+	if err := s.checkOpen(); err != nil {
+		return bound, nil, err
+	}
+	return typed.Resolve(&s.typed, s.bound(where), fields)
+}
+
 // boundFor is bound for a query, which may have an order.
 func (s *Space[T]) boundFor(f Filter, o QueryOptions) Filter {
 	return s.codec.BindSorted(s.current(), f, o.OrderBy)

@@ -12,11 +12,13 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/spacegrid/spacegrid/gateway/console/js"
 )
 
-// assets has the console, and the JavaScript module that it shares with applications.
+// assets has the console.
 //
-//go:embed assets js/spacegrid.js
+//go:embed assets
 var assets embed.FS
 
 // policy lets the page load its own files only, and turn no text into markup or script.
@@ -65,11 +67,14 @@ func load() map[string]file {
 		if d.Name() == "index.html" {
 			at = "/"
 		}
-		files[at], err = loadFile(name)
+		plain, err := assets.ReadFile(name)
+		if err == nil {
+			files[at], err = newFile(name, plain)
+		}
 		return err
 	})
 	if err == nil {
-		files[modulePath], err = loadFile("js" + modulePath)
+		files[modulePath], err = newFile(modulePath, []byte(js.Module()))
 	}
 	if err != nil {
 		panic("console: the embedded files cannot be read: " + err.Error())
@@ -77,11 +82,7 @@ func load() map[string]file {
 	return files
 }
 
-func loadFile(name string) (file, error) {
-	plain, err := assets.ReadFile(name)
-	if err != nil {
-		return file{}, err
-	}
+func newFile(name string, plain []byte) (_ file, err error) {
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)
 	if _, err = z.Write(plain); err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/live"
 )
 
 // writeModes are the words of ?mode=.
@@ -142,7 +143,7 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Def
 	if err := s.awaitSync(r, def); err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusCreated, writeResult{Key: appendKey(nil, key), Version: res.Version})
+	return writeJSON(w, http.StatusCreated, writeResult{Key: live.AppendKey(nil, key), Version: res.Version})
 }
 
 // writeMany answers with what became of each entry, in their order; the status
@@ -160,7 +161,7 @@ func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.De
 			b.Refuse(errs[i])
 			continue
 		}
-		keys[i] = appendKey(nil, ops[i].Key)
+		keys[i] = live.AppendKey(nil, ops[i].Key)
 		b.Do(ops[i])
 	}
 	if err := s.grid.Run(r.Context(), b); err != nil {

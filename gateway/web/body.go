@@ -167,3 +167,12 @@ func entryKey(r *http.Request) ([]byte, error) {
 	}
 	return []byte(key), nil
 }
+
+// mustJSON encodes what is made of plain values.
+func mustJSON(v any) []byte {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic("web: a message has no JSON: " + err.Error())
+	}
+	return b
+}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/gateway/internal/strictjson"
@@ -52,4 +53,9 @@ func clipText(text string) string {
 	}
 	const kept = maxProblemText / 8
 	return fmt.Sprintf("%s… (%d bytes left out) …%s", shorten(text, kept), len(text)-2*kept, shorten(text[len(text)-kept:], kept))
+}
+
+// shorten cuts a text to at most so many bytes of valid UTF-8.
+func shorten(text string, most int) string {
+	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }

@@ -19,6 +19,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
+// What the tests know of package live.
+const (
+	subprotocol             = "grid.v1"
+	closeLogin              = 4401
+	minBroadcastSubscribers = 4
+	parkAfter               = 20 * time.Millisecond
+)
+
 // broadcastFixture is a server with subscribers, and the entries written for them.
 type broadcastFixture struct {
 	*testing.T
@@ -68,18 +76,7 @@ func (h *broadcastFixture) write(n int) (keys []string) {
 }
 
 // listeners counts the subscriptions that listen to a broadcast.
-func (h *broadcastFixture) listeners() (n int) {
-	for _, c := range h.server.sockets.all() {
-		c.mu.Lock()
-		for _, s := range c.mu.subs {
-			if s.listening.to != nil {
-				n++
-			}
-		}
-		c.mu.Unlock()
-	}
-	return n
-}
+func (h *broadcastFixture) listeners() int { return h.server.sockets.Totals().Listeners }
 
 // writeUntil writes entries, and lets the subscribers read them all, until the given number of
 // subscriptions listen to a broadcast.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
@@ -70,24 +69,4 @@ func elementsQuery(r *http.Request) (offset, limit int64, err error) {
 		return 0, 0, invalid(fmt.Sprintf("the limit is 1 to %d", maxElements), "")
 	}
 	return offset, limit, nil
-}
-
-// appendKind appends the member "kind", if an entry is a structure.
-func appendKind(dst []byte, kind grid.Kind) []byte {
-	if !kind.IsStructure() {
-		return dst
-	}
-	return strconv.AppendQuote(append(dst, `,"kind":`...), structjson.Name(kind))
-}
-
-// appendEventElement appends the member "element", if an event has one.
-func appendEventElement(dst []byte, e *grid.Event) []byte {
-	x := e.Element
-	if x == nil {
-		return dst
-	}
-	if dst = append(dst, `,"element":`...); e.Kind == grid.ElementPut || e.Kind == grid.SnapshotElement {
-		return structjson.AppendElement(dst, e.Entry.Kind, structure.Element{ID: x.ID, Value: x.Value})
-	}
-	return structjson.AppendRemoval(dst, e.Entry.Kind, x.ID, x.Through)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
+	"github.com/spacegrid/spacegrid/internal/live"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -110,7 +111,7 @@ func writeEntryBody(w http.ResponseWriter, status int, e *space.Entry) error {
 	if e.Kind.IsStructure() {
 		w.Header().Set(headerKind, structjson.Name(e.Kind))
 	}
-	body, err := appendEntryValue(nil, &grid.Entry{Value: e.Value, Kind: e.Kind})
+	body, err := live.AppendEntryValue(nil, &grid.Entry{Value: e.Value, Kind: e.Kind})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/live"
 )
 
 // feed turns a watch into lines for one client. The goroutine of fill reads from the grid and
@@ -86,14 +87,14 @@ func (f *feed) line(e *grid.Event) (line []byte, err error) {
 		f.snapshot = false
 		return feedCursor("snapshot_end", f.watcher.Cursor(), ""), nil
 	case grid.Snapshot:
-		if line, err = appendSnapshotEntry(nil, e); err == nil {
+		if line, err = live.AppendSnapshotEntry(nil, e); err == nil {
 			line = append([]byte(`{"op":"snapshot",`), line[1:]...)
 		}
 	case grid.SnapshotElement:
-		line, err = appendSnapshotEntry(nil, e)
+		line, err = live.AppendSnapshotEntry(nil, e)
 		line = append([]byte(`{"op":"snapshot_element",`), line[1:]...)
 	default:
-		line, err = appendEvent(nil, e, f.before)
+		line, err = live.AppendEvent(nil, e, f.before)
 	}
 	return append(line, '\n'), err
 }

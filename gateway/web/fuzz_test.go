@@ -1,7 +1,6 @@
 package web
 
 import (
-	"errors"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -9,38 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/live"
 )
-
-// FuzzClientFrame: whatever a client sends is a message with all its members in
-// range, or a closeError with a reason that fits into a close message.
-func FuzzClientFrame(f *testing.F) {
-	for _, seed := range []string{
-		`{"t":"hello","client":"x"}`, `{"t":"watch","id":1,"space":"a","template":{"b":1},"from":"now","credit":5,"batch_ms":20}`,
-		`{"t":"credit","id":1,"n":5}`, `{"t":"unwatch","id":4294967296}`, `{"t":"ping"}{}`, `[]`, `null`, `{"t":"watch","id":1,"space":"a","credit":-1}`,
-	} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		frame, err := parseClientFrame(b)
-		if err != nil {
-			var breach *closeError
-			if !errors.As(err, &breach) || breach.code != closeBadFrame || len(breach.reason) == 0 || len(breach.reason) > 123 {
-				t.Fatalf("%v", err)
-			}
-			return
-		}
-		if len(frame.Client) > maxClientName || frame.Credit < 0 || frame.T != "hello" && frame.T != "ping" && frame.ID == 0 {
-			t.Fatalf("%+v", frame)
-		}
-		if o, err := frame.options(); err == nil {
-			if _, err := msgp.AppendValue(nil, map[string]any(o.Template)); err != nil {
-				t.Fatalf("the template has no encoding: %v", err)
-			}
-		} else if p := problemOf(err); p.Status < 400 || p.Status >= 500 {
-			t.Fatalf("%v has status %d", err, p.Status)
-		}
-	})
-}
 
 // FuzzBodies: bodies of queries, entries and changes are refused as problems of
 // the request or read as values that the grid takes.
@@ -65,6 +34,12 @@ func FuzzBodies(f *testing.F) {
 		} else if tmpl, ok := filter.(grid.Template); ok {
 			if _, err := msgp.AppendValue(nil, map[string]any(tmpl)); err != nil {
 				t.Fatalf("the template has no encoding: %v", err)
+			}
+		}
+		var message live.Filter
+		if decodeMessage(b, &message) == nil {
+			if _, _, err := parseSocketFilter(message); err != nil {
+				blame(err)
 			}
 		}
 		if c, err := parseChange(b); err != nil {

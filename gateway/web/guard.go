@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 )
@@ -62,17 +61,6 @@ func (g *guard) allowsHost(r *http.Request) bool {
 		return host == "localhost" || err == nil && addr.IsLoopback()
 	}
 	return len(g.hosts) == 0
-}
-
-// allowsOrigin decides on WebSockets, which browsers open to any host without
-// asking: the page must be of the same host and port, or of an allowed origin.
-func (g *guard) allowsOrigin(r *http.Request) bool {
-	origin := r.Header.Get("Origin")
-	if origin == "" || slices.Contains(g.origins, origin) {
-		return true
-	}
-	u, err := url.Parse(origin)
-	return err == nil && u.Host != "" && strings.EqualFold(u.Host, r.Host)
 }
 
 // hostOnly takes the port from a Host header, and the brackets from an address.

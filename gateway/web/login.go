@@ -1,8 +1,6 @@
 package web
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,9 +10,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
-
-// closeLogin ends a WebSocket whose login is refused, or has ended.
-const closeLogin closeCode = 4401
 
 // bearerChallenge is the WWW-Authenticate header of RFC 6750. There is none for Basic, after which
 // a browser would send the password on behalf of any page.
@@ -100,36 +95,4 @@ func (s *Server) whoami(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	return writeJSON(w, http.StatusOK, answer)
-}
-
-// logIn authenticates the connection with the credentials in hello, or else those of the HTTP
-// handshake. The connection is closed when the login ends. Errors are of type *closeError.
-func (c *socket) logIn(hello *clientFrame) (err error) {
-	user, secret := c.in.user, c.in.secret
-	c.in.user, c.in.secret = "", ""
-	gate := c.server.grid.Gate()
-	if gate == nil {
-		return nil
-	}
-	if said := cmp.Or(hello.Token, hello.Password); said != "" {
-		user, secret = hello.User, said
-	}
-	if secret == "" {
-		return closeErrorf(closeLogin, "the grid is secured: send user and password, or token, in hello")
-	}
-	switch c.who, err = gate.Login(c.server.ctx, user, secret, access.Origin{Door: "websocket", Addr: c.remote}); {
-	case access.Refused(err):
-		return closeErrorf(closeLogin, "%v", err)
-	case err != nil:
-		return closeErrorf(closeDrain, "this member cannot check a login now: use another one")
-	}
-	_, c.in.logOut = c.who.While(context.Background(), func() error {
-		if err := c.who.Ended(); err != nil {
-			c.finish(closeErrorf(closeLogin, "%v", err))
-		} else if c.who.Pass().Err != nil {
-			c.finish(closeErrorf(closeDrain, "this member is cut off from the others: use another one"))
-		}
-		return nil
-	})
-	return nil
 }

@@ -150,10 +150,10 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	n := s.sockets.totals()
-	gauge(descSockets, float64(n.connections))
-	gauge(descSubs, float64(n.subscriptions))
-	gauge(descQueue, float64(n.bytes))
+	n := s.sockets.Totals()
+	gauge(descSockets, float64(n.Connections))
+	gauge(descSubs, float64(n.Subscriptions))
+	gauge(descQueue, float64(n.Bytes))
 	feeds, waiting := s.feeds.totals()
 	gauge(descFeeds, float64(feeds))
 	gauge(descWaiting, float64(waiting))

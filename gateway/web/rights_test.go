@@ -122,7 +122,7 @@ func TestSweepOfFrames(t *testing.T) {
 			if bytes.Contains(b, []byte(`"watching"`)) {
 				_, b, err = ws.ReadMessage()
 			}
-			if err != nil && !websocket.IsCloseError(err, int(closeLogin)) {
+			if err != nil && !websocket.IsCloseError(err, closeLogin) {
 				t.Fatalf("%s: %v", role.Name, err)
 			}
 			return err == nil && !bytes.Contains(b, []byte(codeDenied.ID))

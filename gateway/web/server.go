@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/live"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/fdlimit"
@@ -57,8 +58,7 @@ type Server struct {
 	scraped *overview.Rationed[scrapeResult]
 	guard   guard
 	handler http.Handler
-	sockets sockets
-	topics  topicRegistry
+	sockets *live.Server
 
 	// ctx ends when Close aborts what is still running.
 	ctx    context.Context
@@ -110,8 +110,7 @@ func New(config Config) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(hosting.WithOptions(context.Background(), hosting.Options{ZeroCopy: true}))
 	s.leaving, s.leave = context.WithCancel(s.ctx)
 	s.mu.servers = map[*http.Server]struct{}{}
-	s.topics.by = map[topic]*topicSubscribers{}
-	s.sockets.open = map[*socket]struct{}{}
+	s.sockets = s.newSockets()
 	s.feeds.open = map[*feed]struct{}{}
 	s.handler = s.routed()
 	s.metrics.watch(s)
@@ -201,24 +200,23 @@ func (s *Server) Drain(ctx context.Context) error {
 	clear(s.mu.servers)
 	s.mu.Unlock()
 
-	s.sockets.bye(s.otherHTTPAddrs())
+	s.sockets.Bye(s.otherHTTPAddrs())
 	var wg sync.WaitGroup
 	errs := make([]error, len(servers)+1)
 	for i, hs := range servers {
 		wg.Go(func() { errs[i] = hs.Shutdown(ctx) })
 	}
-	wg.Go(func() { errs[len(servers)] = s.sockets.wait(ctx) })
+	wg.Go(func() { errs[len(servers)] = s.sockets.Wait(ctx) })
 	wg.Wait()
 
 	s.cancel()
 	s.metrics.unwatch(s)
-	s.sockets.closeAll()
 	for _, hs := range servers {
 		// What Shutdown could not finish; after a finished one there is nothing.
 		_ = hs.Close()
 	}
 	s.serving.Wait()
-	s.sockets.close() // closed sockets end at once, so this is short
+	s.sockets.Close()
 	return errors.Join(errs...)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/live"
 )
 
 // onSink returns a handler that does something to the sink of the path and has nothing to say.
@@ -91,7 +92,7 @@ func (s *Server) listLetters(w http.ResponseWriter, r *http.Request) error {
 	list := make([]letterJSON, len(letters))
 	for i, l := range letters {
 		list[i] = letterJSON{
-			ID: fmt.Sprintf("%d:%d", l.Partition, l.Seq), Parked: l.Parked, Space: l.Space, Key: appendKey(nil, l.Key),
+			ID: fmt.Sprintf("%d:%d", l.Partition, l.Seq), Parked: l.Parked, Space: l.Space, Key: live.AppendKey(nil, l.Key),
 			Op: l.Op, At: l.At.UTC(), Reason: l.Reason, Value: letterValue(l.Value),
 		}
 	}
@@ -106,6 +107,6 @@ func letterValue(value []byte) []byte {
 	if b, err := msgp.AppendJSON(nil, value); err == nil && msgp.KindOf(value) == msgp.Map {
 		return b
 	}
-	b, _ := appendEntryValue(nil, &grid.Entry{Kind: grid.Bytes, Value: value}) // any bytes will do
+	b, _ := live.AppendEntryValue(nil, &grid.Entry{Kind: grid.Bytes, Value: value}) // any bytes will do
 	return b
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gobwas/ws"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/live"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 )
 
@@ -35,7 +36,12 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 		for _, b := range all {
 			b.send(masked(ws.OpPong, true, ""))
 		}
-		h.until("all listen", func() bool { return h.listeners() == len(all) })
+		h.until("all listen", func() bool {
+			for _, b := range all { // wakes the writer, as its next mark would
+				b.send(text(`{"t":"credit","id":1,"n":1}`))
+			}
+			return h.listeners() == len(all)
+		})
 		h.until("all rest", func() bool {
 			goroutines = runtime.NumGoroutine()
 			time.Sleep(5 * parkAfter)
@@ -62,22 +68,16 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 		b.Close()
 	}
 	h.until("nothing stays", func() bool {
-		h.server.topics.mu.Lock()
-		defer h.server.topics.mu.Unlock()
-		return len(h.server.topics.by) == 0 && len(h.server.sockets.all()) == 0
+		return h.server.sockets.Totals() == live.Totals{}
 	})
 }
 
-// until waits for something that needs no more than time. Writers are woken meanwhile, as they
-// would be for their next mark.
+// until waits for something that needs no more than time.
 func (h *broadcastFixture) until(what string, is func() bool) {
 	h.Helper()
 	for end := time.Now().Add(time.Minute); !is(); time.Sleep(parkAfter) {
 		if time.Now().After(end) {
 			h.Fatalf("still not: %s", what)
-		}
-		for _, c := range h.server.sockets.all() {
-			c.wakeWriter()
 		}
 	}
 }

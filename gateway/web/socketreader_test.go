@@ -36,7 +36,7 @@ func dialBare(t *testing.T, url string, secure *tls.Config) (bare, net.Conn) {
 }
 
 func masked(op ws.OpCode, last bool, payload string) []byte {
-	return appendFrame(nil, ws.MaskFrameWith(ws.NewFrame(op, last, []byte(payload)), [4]byte{1, 2, 3, 4}))
+	return ws.MustCompileFrame(ws.MaskFrameWith(ws.NewFrame(op, last, []byte(payload)), [4]byte{1, 2, 3, 4}))
 }
 
 func text(payload string) []byte { return masked(ws.OpText, true, payload) }
@@ -136,30 +136,4 @@ func TestHandshake(t *testing.T) {
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
-}
-
-// FuzzFrames: whatever a client sends, no message is longer than the limit, and reading ends with
-// the bytes or with a closeError.
-func FuzzFrames(f *testing.F) {
-	f.Add(slices.Concat(masked(ws.OpText, false, "a"), masked(ws.OpPing, true, "b"), masked(ws.OpContinuation, true, "c"), masked(ws.OpClose, true, "")))
-	f.Add(text(strings.Repeat("x", 200)))
-	f.Fuzz(func(t *testing.T, sent []byte) {
-		const most = 100
-		nc, _ := net.Pipe()
-		defer nc.Close()
-		c := newSocket(&Server{limits: Limits{Sockets: SocketLimits{FrameBytes: most}}.withDefaults()}, nc)
-		c.out.wakes.Store(1) // there is no writer
-		for r := bufio.NewReader(bytes.NewReader(sent)); ; {
-			message, err := c.next(r)
-			switch {
-			case len(message) > most:
-				t.Fatalf("a message of %d bytes", len(message))
-			case err == nil:
-			case c.closeErrorOf(err) != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				return
-			default:
-				t.Fatal(err)
-			}
-		}
-	})
 }

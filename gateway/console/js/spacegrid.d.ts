@@ -4,7 +4,8 @@
  * The watch connects when you iterate over it, and ends when you leave the loop or its signal aborts. When it
  * loses a member it tries the next, without end. It throws a {@link WatchError} if no retry can help.
  *
- * @param members HTTP addresses of one or more members, such as `http://127.0.0.1:7380`.
+ * @param members HTTP addresses of one or more members, such as `http://127.0.0.1:7380`; or the address of
+ * a unit's live route, such as `/live`, which takes none of the options that filter, widen or log in.
  * @typeParam T The type of the values. It is not checked.
  */
 export function watch<T = unknown>(members: string | URL | readonly (string | URL)[], space: string, options?: WatchOptions): Watch<T>;

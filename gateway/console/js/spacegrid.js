@@ -248,7 +248,7 @@ class Connection {
 function socketURL(member) {
   const url = new URL(member, globalThis.location?.href);
   if (!/^(http|ws)s?:$/.test(url.protocol)) throw new TypeError(`spacegrid: ${member} is not an address like http://127.0.0.1:7380`);
-  return `${url.protocol.replace('http', 'ws')}//${url.host}${url.pathname.replace(/\/$/, '')}/v1/ws`;
+  return `${url.protocol.replace('http', 'ws')}//${url.host}${url.pathname.replace(/\/$/, '')}/v1/ws${url.search}`;
 }
 
 /** JSON.parse that returns a BigInt for an integer that a number would round, where the runtime can. */

@@ -3,6 +3,8 @@ package typed
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -106,4 +108,24 @@ func Predicate(c Condition, bind func(*predicate.Predicate) (*predicate.Predicat
 	}
 	_, _, err := c.parts()
 	return c.p, err
+}
+
+// Resolve checks a filter without a template, and the names of top-level fields, for a space. It returns a condition
+// that needs no further binding, and its encoding.
+func Resolve(def *space.Definition, f Filter, fields []string) (Condition, []byte, error) {
+	for _, name := range fields {
+		step := quoted(name)
+		declares := func(x space.Field) bool { return x.Path == step || strings.HasPrefix(x.Path, step+".") }
+		if len(def.Fields) > 0 && !slices.ContainsFunc(def.Fields, declares) {
+			return Condition{}, nil, &space.Error{
+				Code: space.CodeInvalid, Detail: fmt.Sprintf("the entries of space %q have no field %q", def.Name, name),
+				Hint: "give the stored name of a top-level field",
+			}
+		}
+	}
+	_, condition, err := FilterFor(def, f)
+	if err != nil || condition == nil {
+		return Condition{}, nil, err
+	}
+	return asCondition(condition), condition, nil
 }

@@ -26,6 +26,8 @@ var layers = []string{
 	"internal/backup",
 	"grid",
 	"internal/admin",
+	"gateway/console/js",
+	"internal/live",
 	"processingunit",
 	"gateway",
 	"internal/server",

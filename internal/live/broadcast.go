@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"context"
@@ -29,7 +29,8 @@ const (
 // snapshots, resets or slow clients.
 type broadcast struct {
 	topic  topic
-	limits *SocketLimits
+	page   *page // of any listener, since all have the same selection; nil on the HTTP port
+	limits *Limits
 	stop   context.CancelFunc
 	done   chan struct{} // closed when it has no goroutine and no listener any more
 	more   chan struct{} // capacity 1: the next batch is due earlier
@@ -53,10 +54,11 @@ type broadcastBatch struct {
 	bytes  int
 	since  time.Time // when the first item arrived
 	cursor []byte
+	sealed []byte // the cursor as listeners send it
 }
 
-func startBroadcast(ctx context.Context, t topic, limits *SocketLimits, watch func(context.Context) (*grid.Watcher, error)) *broadcast {
-	b := &broadcast{topic: t, limits: limits, done: make(chan struct{}), more: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+func startBroadcast(ctx context.Context, t topic, p *page, limits *Limits, watch func(context.Context) (*grid.Watcher, error)) *broadcast {
+	b := &broadcast{topic: t, page: p, limits: limits, done: make(chan struct{}), more: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 	b.mu.listeners = map[*subscription]struct{}{}
 	b.mu.next = queue{maxEvents: limits.QueueEvents / batchesPerQueue, maxBytes: limits.QueueBytes / batchesPerQueue}
 	ctx, b.stop = context.WithCancel(ctx)
@@ -92,7 +94,7 @@ func (b *broadcast) collect(ctx context.Context, w *grid.Watcher) {
 	b.mu.Lock()
 	b.mu.watcher = w
 	b.mu.Unlock()
-	for e, err := range w.Events(ctx) {
+	for e, err := range b.page.events(w.Events(ctx)) {
 		switch {
 		case err != nil, e.Kind == grid.Reset:
 			return
@@ -100,7 +102,7 @@ func (b *broadcast) collect(ctx context.Context, w *grid.Watcher) {
 			b.noteProgress(&e)
 			continue
 		}
-		body, err := appendEvent(nil, &e, b.topic.before)
+		body, err := AppendEvent(nil, &e, b.topic.before)
 		if err != nil {
 			return
 		}
@@ -179,6 +181,7 @@ func (b *broadcast) due() (at time.Time, some bool) {
 // broadcast if most are behind; otherwise a burst would detach them all, each to its own watch.
 func (b *broadcast) send(ctx context.Context) {
 	r, listeners := b.take()
+	r.sealed = b.page.seal(r.cursor)
 	behind := 0
 	for _, s := range listeners {
 		if s.deliver(b, &r) {

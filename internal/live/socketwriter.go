@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ type writeBatch struct {
 // wakeWriter schedules the writer, because there may be something to write. It does not block.
 func (c *socket) wakeWriter() {
 	if c.out.wakes.Add(1) == 1 {
-		c.server.sockets.writers.add(c.write)
+		c.server.writers.add(c.write)
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *socket) endWriter() {
 	}
 	c.mu.endBy = time.Now().Add(closeWait)
 	_ = c.nc.SetReadDeadline(c.mu.endBy)
-	c.server.sockets.poller.Wake(c.mu.parked)
+	c.server.poller.Wake(c.mu.parked)
 }
 
 // jitter spreads pings of connections that were opened together.
@@ -81,13 +81,16 @@ func (c *socket) collectBatch(room *[]byte, now time.Time) writeBatch {
 	if c.mu.abandoned && c.mu.closing == nil {
 		return writeBatch{last: true}
 	}
+	if c.page != nil && c.mu.closing == nil && !now.Before(c.page.until) {
+		c.mu.closing = closeErrorf(closeRenew, "the login has to be renewed")
+	}
 	out := writeBatch{frames: c.mu.control, pong: c.mu.pong, pinged: c.mu.pinged, closing: c.mu.closing, last: c.mu.closing != nil}
 	c.mu.control, c.mu.pong, c.mu.pinged = nil, nil, false
 	if out.last {
 		return out
 	}
 	if out.ping = !now.Before(c.out.ping); out.ping {
-		c.out.ping = now.Add(jitter(c.server.limits.Sockets.Ping))
+		c.out.ping = now.Add(jitter(c.server.limits.Ping))
 	}
 	out.next = c.out.ping
 	budget := writeBudget
@@ -95,6 +98,9 @@ func (c *socket) collectBatch(room *[]byte, now time.Time) writeBatch {
 		if !at.IsZero() && at.Before(out.next) {
 			out.next = at
 		}
+	}
+	if c.page != nil {
+		later(c.page.until)
 	}
 	for _, s := range c.mu.subs {
 		at, ok := s.queue.due(s.topic.batch)
@@ -133,7 +139,7 @@ func (c *socket) send(out *writeBatch) error {
 	if *room = out.appendTo(*room); len(*room) == 0 {
 		return nil
 	}
-	if err := c.nc.SetWriteDeadline(time.Now().Add(c.server.limits.Sockets.Write)); err != nil {
+	if err := c.nc.SetWriteDeadline(time.Now().Add(c.server.limits.Write)); err != nil {
 		return err
 	}
 	_, err := c.nc.Write(*room)

@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const minBroadcastSubscribers = 4
 // encoded, and when they are sent.
 type topic struct {
 	space                    space.ID
-	template, where, args    string // as the client has written them
+	template, where, args    string // as the client has written them; for a page, where is its key
 	before, claims, elements bool
 	batch                    time.Duration
 	// pass is shared by all logins with the same password or token, until any user or rule changes.
@@ -81,7 +81,7 @@ func (x *topicRegistry) broadcastFor(s *subscription) *broadcast {
 	opts := s.from
 	if opts.From, opts.Now = s.watcher.Settled(), false; opts.From != "" {
 		server, name := s.c.server, s.space
-		a.broadcast = startBroadcast(access.With(server.ctx, s.c.who), s.topic, &server.limits.Sockets, func(ctx context.Context) (*grid.Watcher, error) {
+		a.broadcast = startBroadcast(access.With(server.ctx, s.c.who), s.topic, s.c.page, &server.limits, func(ctx context.Context) (*grid.Watcher, error) {
 			return server.grid.Watch(ctx, name, opts)
 		})
 	}

@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 )
 
 // errSlow ends a watch whose queue has been full for too long.
-var errSlow = errors.New("web: the subscriber does not keep up")
+var errSlow = errors.New("live: the subscriber does not keep up")
 
 // markEvery is the interval between cursors on an idle subscription. They act as heartbeats.
 const markEvery = 5 * time.Second
@@ -20,7 +20,7 @@ const markEvery = 5 * time.Second
 //
 // A full queue applies backpressure: it blocks the goroutine, and with it the stream from the
 // member. The backlog stays in the member's changelog, so it needs no extra memory. If the queue
-// stays full for SocketLimits.Slow, it is dropped, the client receives a reset, and the watch
+// stays full for Limits.Slow, it is dropped, the client receives a reset, and the watch
 // restarts with a snapshot once there is credit.
 //
 // A subscription that listens to a broadcast has no goroutine; the broadcast fills its queue.
@@ -168,7 +168,7 @@ func (s *subscription) watch(ctx context.Context, w *grid.Watcher, snapshot bool
 // fail reports why the subscription has ended, unless it was ended on purpose.
 func (s *subscription) fail(ctx context.Context, err error) {
 	if ctx.Err() == nil {
-		s.c.ended(s, newErrorFrame(s.id, problemOf(err)))
+		s.c.ended(s, s.c.server.errorFrame(s.id, err))
 	}
 }
 
@@ -179,7 +179,7 @@ func (s *subscription) resetStream(ctx context.Context, reason string) error {
 	s.queue.drop()
 	s.resets++
 	s.c.mu.Unlock()
-	s.c.server.metrics.resets.WithLabelValues(reason).Inc()
+	s.c.server.config.CountReset(reason)
 	if err := s.push(ctx, item{kind: itemFrame, body: resetFrame(s.id, reason, -1)}, nil); err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (s *subscription) resetStream(ctx context.Context, reason string) error {
 // follow encodes the watcher's events and queues them. It returns the error that ended the watch,
 // or errSlow.
 func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot bool) error {
-	for e, err := range w.Events(ctx) {
+	for e, err := range s.c.page.events(w.Events(ctx)) {
 		if err != nil {
 			return err
 		}
@@ -219,22 +219,22 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		switch e.Kind {
 		case grid.Snapshot, grid.SnapshotElement:
 			it.kind = itemEntry
-			it.body, err = appendSnapshotEntry(nil, &e)
+			it.body, err = AppendSnapshotEntry(nil, &e)
 		case grid.SnapshotEnd:
-			it = item{kind: itemCursor, body: []byte(w.Cursor())}
+			it = item{kind: itemCursor, body: s.c.page.seal([]byte(w.Cursor()))}
 			if snapshot {
-				it = item{kind: itemFrame, body: snapshotEndFrame(s.id, w.Cursor())}
+				it = item{kind: itemFrame, body: snapshotEndFrame(s.id, it.body)}
 			}
 			snapshot = false
 		case grid.Reset:
 			it = item{kind: itemFrame, body: resetFrame(s.id, e.Cause, int(e.Partition))}
 			snapshot = true
-			s.c.server.metrics.resets.WithLabelValues(e.Cause).Inc()
+			s.c.server.config.CountReset(e.Cause)
 		case grid.Mark:
 			s.noteProgress(&e)
 			continue
 		default:
-			it.body, err = appendEvent(nil, &e, s.topic.before)
+			it.body, err = AppendEvent(nil, &e, s.topic.before)
 			it.more = e.More
 		}
 		if err == nil {
@@ -243,7 +243,7 @@ func (s *subscription) follow(ctx context.Context, w *grid.Watcher, snapshot boo
 		// A busy subscription queues a cursor periodically. For an idle one, the writer calls mark.
 		if err == nil && it.kind == itemEvent && !it.more && s.cursorDue() {
 			if cursor := w.Cursor(); cursor != "" {
-				err = s.push(ctx, item{kind: itemCursor, body: []byte(cursor)}, nil)
+				err = s.push(ctx, item{kind: itemCursor, body: s.c.page.seal([]byte(cursor))}, nil)
 			}
 		}
 		if err != nil {
@@ -262,7 +262,7 @@ func (s *subscription) cursorDue() bool {
 }
 
 func (s *subscription) cursorDueLocked() bool {
-	due := s.moved.Sub(s.marked) >= s.c.server.limits.Sockets.CursorEvery
+	due := s.moved.Sub(s.marked) >= s.c.server.limits.CursorEvery
 	if due {
 		s.marked = s.moved
 	}
@@ -271,7 +271,7 @@ func (s *subscription) cursorDueLocked() bool {
 
 // push queues an item and settles its event, if any. Both happen under one lock, so the cursor that
 // mark reads covers everything that was sent. While the queue is full, push blocks; it returns
-// errSlow once the queue has not moved for SocketLimits.Slow.
+// errSlow once the queue has not moved for Limits.Slow.
 func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error {
 	var slowTimer *time.Timer // made by the first wait
 	defer func() {
@@ -296,7 +296,7 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 				s.watcher.Settle(of)
 			}
 		}
-		left := s.c.server.limits.Sockets.Slow - now.Sub(s.moved)
+		left := s.c.server.limits.Slow - now.Sub(s.moved)
 		s.c.mu.Unlock()
 		if fits {
 			if news {
@@ -324,12 +324,16 @@ func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error 
 // noteProgress records that the watch has advanced to the position of the mark event of.
 func (s *subscription) noteProgress(of *grid.Event) {
 	s.c.mu.Lock()
-	if s.open = true; s.watcher != nil {
+	if s.passed(); s.watcher != nil {
 		s.watcher.Settle(of)
 	}
 	s.c.mu.Unlock()
 	s.c.wakeWriter()
 }
+
+// passed makes the next cursor due sooner, because the watch has passed over changes. A page is not told when
+// others make changes. The caller holds the socket's mu.
+func (s *subscription) passed() { s.open = s.open || s.c.page == nil }
 
 // mark returns a cursor frame for an idle subscription if one is due, and the time of the next one.
 // The watcher settles exactly what is queued, so with an empty queue the settled position is what
@@ -338,9 +342,9 @@ func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 	if s.watcher == nil && s.listening.to == nil || len(s.queue.items) > 0 {
 		return nil, time.Time{}
 	}
-	every := max(markEvery, s.c.server.limits.Sockets.CursorEvery)
+	every := max(markEvery, s.c.server.limits.CursorEvery)
 	if s.open {
-		every = s.c.server.limits.Sockets.CursorEvery
+		every = s.c.server.limits.CursorEvery
 	}
 	if next = s.marked.Add(every); next.After(now) {
 		return nil, next
@@ -353,5 +357,5 @@ func (s *subscription) mark(now time.Time) (frame []byte, next time.Time) {
 	if len(cursor) == 0 {
 		return nil, now.Add(every) // the snapshot is under way
 	}
-	return markFrame(s.id, cursor), now.Add(markEvery)
+	return markFrame(s.id, s.c.page.seal(cursor)), now.Add(markEvery)
 }

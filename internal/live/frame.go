@@ -1,14 +1,11 @@
-package web
+package live
 
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 )
 
@@ -27,11 +24,13 @@ const (
 // The close codes, in the range that is free for applications.
 const (
 	closeBadFrame  closeCode = 4400 // a message is malformed or out of place
+	closeLogin     closeCode = 4401 // the login is refused, or has ended
 	closeNoHello   closeCode = 4408 // no hello in time
 	closeDuplicate closeCode = 4409 // an id is in use already
 	closeTooBig    closeCode = 4413 // a message is over its limit
 	closeRate      closeCode = 4429 // too many messages, or answers that are not read
 	closeDrain     closeCode = 4503 // the member is about to stop
+	closeRenew     closeCode = 4504 // a page has to log in again
 )
 
 // closeError is an error that ends the connection, such as a protocol violation. It holds the code
@@ -54,13 +53,20 @@ func shorten(text string, most int) string {
 	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }
 
+// Filter is the filter of a watch, as a client of the HTTP port writes it.
+type Filter struct {
+	Template json.RawMessage `json:"template"`
+	Where    string          `json:"where"` // a condition
+	Args     json.RawMessage `json:"args"`  // of the condition
+}
+
 // clientFrame is a message from a client. T determines which fields apply.
 type clientFrame struct {
 	T      string `json:"t"`
 	ID     uint32 `json:"id"`
 	Client string `json:"client"` // hello: name and version, for listings
 	Space  string `json:"space"`
-	filterRequest
+	Filter
 	channelFrame
 	traceFrame
 	Before   bool   `json:"before"`   // with the values that changes replaced
@@ -87,10 +93,10 @@ const (
 
 // parseClientFrame reads a message and checks what can be checked without
 // knowing the connection.
-func parseClientFrame(b []byte) (clientFrame, error) {
+func parseClientFrame(b []byte, decode func([]byte, any) error) (clientFrame, error) {
 	var f clientFrame
-	if err := decodeStrict(b, &f); err != nil {
-		return f, closeErrorf(closeBadFrame, "%v", problemOf(err).Message)
+	if err := decode(b, &f); err != nil {
+		return f, closeErrorf(closeBadFrame, "%v", err)
 	}
 	bad := func(what string) (clientFrame, error) { return f, closeErrorf(closeBadFrame, "%s: %s", f.T, what) }
 	switch f.T {
@@ -122,23 +128,9 @@ func parseClientFrame(b []byte) (clientFrame, error) {
 	return f, nil
 }
 
-// options says what a watch is about and where it begins.
-func (f *clientFrame) options() (grid.WatchOptions, error) {
+// options says what a watch reports, apart from its filter, and where it begins.
+func (f *clientFrame) options() grid.WatchOptions {
 	o := grid.WatchOptions{Claims: f.Claims, Elements: f.Elements, Consistent: f.Consistent}
-	var err error
-	if o.Template, err = form.ParseTemplate(f.Template); err != nil {
-		return o, err
-	}
-	args, err := form.ParseArgs(f.Args)
-	if err != nil {
-		return o, err
-	}
-	if f.Where != "" {
-		if _, err := form.ParseCondition(f.Where, args); err != nil {
-			return o, err
-		}
-		o.Where = grid.Where(f.Where, args...)
-	}
 	switch f.From {
 	case "", "snapshot":
 	case "now":
@@ -146,14 +138,14 @@ func (f *clientFrame) options() (grid.WatchOptions, error) {
 	default:
 		o.From = grid.Cursor(f.From)
 	}
-	return o, nil
+	return o
 }
 
 // mustJSON encodes what is made of plain values.
 func mustJSON(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic("web: a message has no JSON: " + err.Error())
+		panic("live: a message has no JSON: " + err.Error())
 	}
 	return b
 }
@@ -181,11 +173,8 @@ type byeFrame struct {
 	Other   []string `json:"other"`    // HTTP addresses of other members
 }
 
-// errorFrame reports what went wrong with a subscription, or with a request for
-// one; it has none afterwards.
-type errorFrame struct {
-	T             string `json:"t"`
-	ID            uint32 `json:"id"`
+// Failure is an error as a client sees it, with the codes of the HTTP port.
+type Failure struct {
 	Code          string `json:"code"`
 	Name          string `json:"name"`
 	Message       string `json:"message"`
@@ -194,8 +183,14 @@ type errorFrame struct {
 	Indeterminate bool   `json:"indeterminate"`
 }
 
-func newErrorFrame(id uint32, p *Problem) []byte {
-	return mustJSON(errorFrame{"error", id, p.Code, p.Name, p.Message, p.Hint, p.Retryable, p.Indeterminate})
+// errorFrame reports what went wrong with a subscription, or with a request for
+// one; it has none afterwards.
+func (s *Server) errorFrame(id uint32, err error) []byte {
+	return mustJSON(struct {
+		T  string `json:"t"`
+		ID uint32 `json:"id"`
+		Failure
+	}{"error", id, s.config.Explain(err)})
 }
 
 // watchingFrame confirms a watch, and tells one that has no credit why nothing will come.
@@ -217,7 +212,7 @@ func resetFrame(id uint32, reason string, partition int) []byte {
 	return append(b, '}')
 }
 
-func snapshotEndFrame(id uint32, cursor grid.Cursor) []byte {
+func snapshotEndFrame(id uint32, cursor []byte) []byte {
 	return fmt.Appendf(nil, `{"t":"snapshot_end","id":%d,"cursor":%q}`, id, cursor)
 }
 
@@ -229,63 +224,4 @@ func markFrame(id uint32, cursor []byte) []byte {
 // appendCursor appends the field with a cursor, which is long and has nothing to escape.
 func appendCursor(dst, cursor []byte) []byte {
 	return append(append(append(dst, `,"cursor":"`...), cursor...), '"')
-}
-
-// appendSnapshotEntry appends one entry or element of a snapshot. Its version is the number
-// of the change that made it.
-func appendSnapshotEntry(dst []byte, e *grid.Event) ([]byte, error) {
-	dst = appendPosition(append(dst, '{'), e)
-	dst = appendKind(appendKey(append(dst, `,"key":`...), e.Entry.Key), e.Entry.Kind)
-	if e.Kind == grid.SnapshotElement {
-		return append(appendEventElement(dst, e), '}'), nil
-	}
-	dst, err := appendEntryValue(append(dst, `,"value":`...), &e.Entry)
-	return append(dst, '}'), err
-}
-
-// eventWords are the protocol's names for the kinds of change.
-var eventWords = map[grid.EventKind]string{
-	grid.Written: "written", grid.Updated: "updated", grid.Removed: "removed", grid.Matched: "matched",
-	grid.Unmatched: "unmatched", grid.Claimed: "claimed", grid.Released: "released", grid.Dropped: "dropped",
-	grid.ElementPut: "element_put", grid.ElementRemoved: "element_removed", grid.ElementsRemoved: "elements_removed",
-}
-
-// appendEvent appends one change. It omits the new value if the entry was removed or hidden, or has
-// stopped matching. It includes the old value if before is set.
-func appendEvent(dst []byte, e *grid.Event, before bool) ([]byte, error) {
-	dst = slices.Grow(dst, 2*frameMargin+len(e.Entry.Key)+len(e.Entry.Value)*4/3)
-	dst = append(append(append(dst, `{"op":"`...), eventWords[e.Kind]...), `",`...)
-	dst = appendPosition(dst, e)
-	if e.Kind == grid.Dropped {
-		return append(dst, '}'), nil
-	}
-	dst = appendKey(append(dst, `,"key":`...), e.Entry.Key)
-	dst = appendEventElement(appendKind(dst, e.Entry.Kind), e)
-	if e.Previous != 0 {
-		dst = strconv.AppendUint(append(dst, `,"previous":`...), uint64(e.Previous), 10)
-	}
-	if e.Cause != "" {
-		dst = append(append(append(dst, `,"cause":"`...), e.Cause...), '"')
-	}
-	var err error
-	switch e.Kind {
-	case grid.Written, grid.Updated, grid.Matched, grid.Released:
-		dst, err = appendEntryValue(append(dst, `,"value":`...), &e.Entry)
-	}
-	if before && e.Before.Value != nil && err == nil {
-		dst, err = appendEntryValue(append(dst, `,"before":`...), &e.Before)
-	}
-	if e.More {
-		dst = append(dst, `,"more":true`...)
-	}
-	return append(dst, '}'), err
-}
-
-// appendPosition appends an event's position, including the space if the event names one.
-func appendPosition(dst []byte, e *grid.Event) []byte {
-	if e.Space != "" {
-		dst = append(strconv.AppendQuote(append(dst, `"space":`...), e.Space), ',')
-	}
-	dst = strconv.AppendUint(append(dst, `"partition":`...), uint64(e.Partition), 10)
-	return strconv.AppendUint(append(dst, `,"seq":`...), uint64(e.Seq), 10)
 }

@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // errListens ends the watch of a subscription that has switched to a broadcast.
-var errListens = errors.New("web: the subscription listens to a broadcast")
+var errListens = errors.New("live: the subscription listens to a broadcast")
 
 // listenerState is a subscription's position in a broadcast. The socket's mu guards it.
 type listenerState struct {
@@ -81,11 +81,11 @@ func (s *subscription) deliver(b *broadcast, r *broadcastBatch) (behind bool) {
 	}
 	l.next, l.at = end, r.cursor
 	if len(items) == 0 {
-		s.open = true
+		s.passed()
 	} else {
 		q.pushAll(items, r.since)
 		if s.moved = time.Now(); s.cursorDueLocked() {
-			q.push(item{kind: itemCursor, body: r.cursor}, s.moved)
+			q.push(item{kind: itemCursor, body: r.sealed}, s.moved)
 		}
 	}
 	s.c.wakeWriter()

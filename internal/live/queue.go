@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"slices"
@@ -188,4 +188,12 @@ func (q *queue) remove(n int, now time.Time) {
 		q.items = q.items[:rest]
 	}
 	q.since = now
+}
+
+// notify does a non-blocking send on a signal channel.
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

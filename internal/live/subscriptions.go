@@ -1,14 +1,13 @@
-package web
+package live
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
 	"time"
 )
 
-// subscriptionStatus is a subscription as /v1/subscriptions lists it.
-type subscriptionStatus struct {
+// Status is a subscription as /v1/subscriptions lists it.
+type Status struct {
 	Session      string     `json:"session"`
 	Client       string     `json:"client"`
 	Remote       string     `json:"remote"`
@@ -23,12 +22,13 @@ type subscriptionStatus struct {
 	Acked        *time.Time `json:"acked,omitempty"` // when the client last acknowledged
 }
 
-func (s *Server) listSubscriptions(w http.ResponseWriter, _ *http.Request) error {
-	list := []subscriptionStatus{}
-	for _, c := range s.sockets.all() {
+// List returns the subscriptions, by session and id.
+func (s *Server) List() []Status {
+	list := []Status{}
+	for _, c := range s.all() {
 		c.mu.Lock()
 		for _, sub := range c.mu.subs {
-			st := subscriptionStatus{
+			st := Status{
 				Session: c.session, Client: c.mu.client, Remote: c.remote, Since: c.since,
 				ID: sub.id, Space: sub.space, Credit: sub.queue.credit,
 				QueuedEvents: len(sub.queue.items), QueuedBytes: sub.queue.bytes, Sent: sub.sent, Resets: sub.resets,
@@ -41,27 +41,36 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, _ *http.Request) error
 		}
 		c.mu.Unlock()
 	}
-	slices.SortFunc(list, func(a, b subscriptionStatus) int {
+	slices.SortFunc(list, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Session, b.Session), cmp.Compare(a.ID, b.ID))
 	})
-	return writeJSON(w, http.StatusOK, map[string][]subscriptionStatus{"subscriptions": list})
+	return list
 }
 
-// socketTotals are sums over all connections.
-type socketTotals struct {
-	connections, subscriptions, bytes int
+// Totals are sums over all connections.
+type Totals struct {
+	Connections, Subscriptions int
+	Listeners                  int // subscriptions that share a broadcast
+	Topics                     int // distinct kinds of subscriptions
+	Bytes                      int // queued
 }
 
-func (x *sockets) totals() socketTotals {
-	var t socketTotals
-	for _, c := range x.all() {
-		t.connections++
+// Totals returns the current sums.
+func (s *Server) Totals() Totals {
+	var t Totals
+	for _, c := range s.all() {
+		t.Connections++
 		c.mu.Lock()
-		t.subscriptions += len(c.mu.subs)
-		for _, s := range c.mu.subs {
-			t.bytes += s.queue.bytes
+		t.Subscriptions += len(c.mu.subs)
+		for _, sub := range c.mu.subs {
+			if t.Bytes += sub.queue.bytes; sub.listening.to != nil {
+				t.Listeners++
+			}
 		}
 		c.mu.Unlock()
 	}
+	s.topics.mu.Lock()
+	defer s.topics.mu.Unlock()
+	t.Topics = len(s.topics.by)
 	return t
 }

@@ -1,8 +1,7 @@
-package web
+package live
 
 import (
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
@@ -19,10 +18,7 @@ func TestMarkIsBehindWhatWasSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer g.Close()
-	server, err := New(Config{Grid: g, Self: "m1", Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := NewServer(Config{Grid: g})
 	defer server.Close()
 	entries, err := g.Describe(t.Context(), grid.DefaultSpace)
 	if err != nil {

@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"crypto/rand"
@@ -29,6 +29,7 @@ type socket struct {
 	remote  string
 	since   time.Time
 	who     *access.Who // set by hello; nil on an open grid
+	page    *page       // nil on the HTTP port
 
 	subs sync.WaitGroup // goroutines of subscriptions
 
@@ -36,6 +37,7 @@ type socket struct {
 	in struct {
 		user, secret string // from the HTTP handshake; cleared by hello
 		helloDone    bool
+		watched      bool      // a page has had its watch
 		logOut       func()    // nil without a login
 		idleDeadline time.Time // when a silent client times out
 		limiter      rateLimiter
@@ -64,7 +66,7 @@ type socket struct {
 
 func newSocket(s *Server, nc net.Conn) *socket {
 	c := &socket{server: s, nc: nc, since: time.Now(), session: strings.ToLower(rand.Text()[:16]), remote: nc.RemoteAddr().String()}
-	c.in.idleDeadline, c.out.ping = c.since.Add(s.limits.Sockets.Hello), c.since.Add(jitter(s.limits.Sockets.Ping))
+	c.in.idleDeadline, c.out.ping = c.since.Add(s.limits.Hello), c.since.Add(jitter(s.limits.Ping))
 	c.out.ended.Add(1)
 	c.mu.subs = map[uint32]*subscription{}
 	return c
@@ -104,7 +106,7 @@ func (c *socket) hello(f clientFrame) error {
 	c.mu.Lock()
 	c.mu.client = f.Client
 	c.mu.Unlock()
-	l := &c.server.limits.Sockets
+	l := &c.server.limits
 	return c.answer(mustJSON(welcomeFrame{
 		T: "welcome", Session: c.session, Member: c.server.config.Self, PingS: l.Ping.Seconds(),
 		Limits: welcomeLimits{l.FrameBytes, l.Subscriptions, l.QueueEvents, l.QueueBytes, l.Credit},
@@ -148,7 +150,7 @@ func (c *socket) handle(f clientFrame) error {
 	if s != nil {
 		switch f.T {
 		case "credit":
-			s.queue.credit += min(f.N, c.server.limits.Sockets.Credit-s.queue.credit)
+			s.queue.credit += min(f.N, c.server.limits.Credit-s.queue.credit)
 			notify(s.room)
 			c.wakeWriter()
 		case "ack":
@@ -161,26 +163,31 @@ func (c *socket) handle(f clientFrame) error {
 	c.mu.Unlock()
 	if s == nil {
 		// The subscription may have just ended by itself, so this is not a protocol violation.
-		return c.answer(newErrorFrame(f.ID, problem(codeNoSub, "")))
+		return c.answer(c.server.errorFrame(f.ID, ErrNoSubscription))
 	}
 	return nil
 }
 
 // watch starts a subscription.
 func (c *socket) watch(f clientFrame) error {
-	limits := &c.server.limits.Sockets
-	from, err := f.options()
-	if err != nil {
-		return c.answer(newErrorFrame(f.ID, problemOf(err)))
-	}
+	limits := &c.server.limits
 	s := &subscription{
-		c: c, id: f.ID, space: f.Space, from: from,
+		c: c, id: f.ID, space: f.Space, from: f.options(),
 		topic: topic{template: string(f.Template), where: f.Where, args: string(f.Args), before: f.Before, claims: f.Claims, elements: f.Elements, batch: limits.Batch},
 		queue: queue{id: f.ID, maxEvents: limits.QueueEvents, maxBytes: limits.QueueBytes, credit: min(f.Credit, limits.Credit)},
 		moved: time.Now(),
 	}
 	if f.BatchMS != nil {
 		s.topic.batch = time.Duration(*f.BatchMS) * time.Millisecond
+	}
+	var err error
+	if c.page != nil {
+		err = c.page.restrict(s)
+	} else {
+		s.from.Template, s.from.Where, err = c.server.config.ParseFilter(f.Filter)
+	}
+	if err != nil {
+		return c.answer(c.server.errorFrame(f.ID, err))
 	}
 	return c.add(s)
 }
@@ -189,7 +196,7 @@ func (c *socket) watch(f clientFrame) error {
 func (c *socket) add(s *subscription) error {
 	c.mu.Lock()
 	_, taken := c.mu.subs[s.id]
-	full := len(c.mu.subs) >= c.server.limits.Sockets.Subscriptions
+	full := len(c.mu.subs) >= c.server.limits.Subscriptions
 	if !taken && !full && c.mu.endBy.IsZero() {
 		c.mu.subs[s.id] = s
 		s.start()
@@ -199,7 +206,7 @@ func (c *socket) add(s *subscription) error {
 	case taken:
 		return closeErrorf(closeDuplicate, "subscription %d exists", s.id)
 	case full:
-		return c.answer(newErrorFrame(s.id, problem(codeSubsLimit, "")))
+		return c.answer(c.server.errorFrame(s.id, ErrTooManySubscriptions))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package web
+package live
 
 import (
 	"bufio"
@@ -21,7 +21,7 @@ const (
 )
 
 // errParked ends the reader's goroutine but leaves the connection open.
-var errParked = errors.New("web: the connection is parked")
+var errParked = errors.New("live: the connection is parked")
 
 // read is the reader's goroutine. It handles messages until the connection is parked or ends. In
 // the second case it also tears the connection down.
@@ -41,11 +41,11 @@ func (c *socket) read() {
 	}
 }
 
-// next reads one message of at most SocketLimits.FrameBytes, and handles any control frames that
+// next reads one message of at most Limits.FrameBytes, and handles any control frames that
 // arrive meanwhile.
 func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 	var message bytes.Buffer
-	most := c.server.limits.Sockets.FrameBytes
+	most := c.server.limits.FrameBytes
 	for state := ws.StateServerSide; ; {
 		if !state.Fragmented() && c.tryPark(r) {
 			return nil, errParked
@@ -135,7 +135,7 @@ func (c *socket) tryPark(r *bufio.Reader) bool {
 	if !c.mu.endBy.IsZero() {
 		return false
 	}
-	c.mu.parked = c.server.sockets.poller.Rest(c.nc, c.in.idleDeadline, c.read)
+	c.mu.parked = c.server.poller.Rest(c.nc, c.in.idleDeadline, c.read)
 	return c.mu.parked != 0
 }
 
@@ -152,18 +152,18 @@ func (c *socket) setReadDeadline(until time.Time) {
 
 // extendIdleDeadline records that the client is alive.
 func (c *socket) extendIdleDeadline() {
-	c.in.idleDeadline = time.Now().Add(c.server.limits.Sockets.Ping * 5 / 2)
+	c.in.idleDeadline = time.Now().Add(c.server.limits.Ping * 5 / 2)
 }
 
 // receive handles one message. Its errors are of type *closeError.
 func (c *socket) receive(message []byte) error {
-	if most := c.server.limits.Sockets.FramesPerSecond; c.in.helloDone && !c.in.limiter.allow(most, time.Now()) {
+	if most := c.server.limits.FramesPerSecond; c.in.helloDone && !c.in.limiter.allow(most, time.Now()) {
 		return closeErrorf(closeRate, "more than %d messages a second", most)
 	}
 	if c.isClosing() {
 		return nil // only the client's close message is still of interest
 	}
-	f, err := parseClientFrame(message)
+	f, err := parseClientFrame(message, c.server.config.Decode)
 	switch {
 	case err != nil:
 	case c.in.helloDone:
@@ -187,7 +187,7 @@ func (c *socket) closeErrorOf(err error) *closeError {
 		return closeErrorf(closeNoWebSocket, "%v", err)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && !c.in.helloDone && !c.isClosing() {
-		return closeErrorf(closeNoHello, "no hello within %v", c.server.limits.Sockets.Hello)
+		return closeErrorf(closeNoHello, "no hello within %v", c.server.limits.Hello)
 	}
 	return nil
 }
@@ -195,12 +195,12 @@ func (c *socket) closeErrorOf(err error) *closeError {
 // end closes the connection. If b is not nil, the writer first sends it as the close frame.
 // Releasing the connection slot is the last step for a socket, and Server.Close waits for it.
 func (c *socket) end(b *closeError) {
-	defer c.server.sockets.release(c)
+	defer c.server.release(c)
 	if c.in.logOut != nil {
 		c.in.logOut()
 	}
 	if b != nil {
-		c.server.metrics.refused.Inc()
+		c.server.config.CountRefusal()
 		c.finish(b)
 	}
 	c.abandon()
