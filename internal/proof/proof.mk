@@ -175,6 +175,16 @@ console-cost: ## measure throughput with and without twenty pages and two scrape
 console-large: ## time what the console asks for with 5 million entries in a space
 	@$(call drill,TestLargeSpace)
 
+.PHONY: live live-bench
+pages = $(GO) test -C internal/proof/chaos/pages -tags proof -count=1 -timeout 30m -v -run '^$(1)$$' $(2) $(ARGS)
+
+live: $(BROWSER_TOOLS) ## two buyers follow their orders in a browser, over an update and kills (needs Node and Chromium)
+	for v in 1 2; do $(GO) build -ldflags "-s -X main.version=$$v" -o bin/live-$$v ./docs/examples/live || exit; done
+	$(call pages,TestTwoBuyers,-old $(CURDIR)/bin/live-1 -new $(CURDIR)/bin/live-2)
+
+live-bench: ## measure 10,000 subscribers of a live route beside those of the HTTP port
+	$(call pages,TestSubscribers,-subscribers 10000)
+
 alerts: ## test the alert rules and the dashboard (needs Prometheus)
 	@$(call drill,TestAlerts)
 
@@ -184,7 +194,7 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 # The tests of these targets run the command: see internal/proof/binarytest.
 WITH_BINARY := addresses alarms alarms-calm alerts autoscale backups backups-bench connectors-kafka connectors-nats \
 	connectors-postgres connectors-postgres-bench connectors-readers console console-cost console-jobs console-large \
-	console-shots counts fencing handlers-bench limits provisioner pump-faults queues-bench redis-libraries replay replicated transactions \
+	console-shots counts fencing handlers-bench limits live provisioner pump-faults queues-bench redis-libraries replay replicated transactions \
 	write-behind write-behind-bench
 $(WITH_BINARY): bin/spacegrid
 $(WITH_BINARY): export SPACEGRID_LAB_BINARY ?= $(CURDIR)/bin/spacegrid
