@@ -1,10 +1,8 @@
 package web
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -54,7 +52,7 @@ func (b bare) await(op ws.OpCode, part string) string {
 		var payload bytes.Buffer
 		h, err := ws.ReadHeader(b)
 		if err == nil {
-			err = readPayload(&payload, b, h)
+			_, err = io.CopyN(&payload, b, h.Length)
 		}
 		if err != nil {
 			b.t.Fatalf("no frame %d with %q: %v", op, part, err)
@@ -91,7 +89,7 @@ func TestFrames(t *testing.T) {
 		{"a character in two fragments", [][]byte{masked(ws.OpText, false, "\xc3"), masked(ws.OpContinuation, true, "\xa4")}, ws.OpClose, code(4400)},
 		{"fragments beyond the limit", [][]byte{masked(ws.OpText, false, long), masked(ws.OpContinuation, false, long)}, ws.OpClose, code(4413)},
 		{"a declared terabyte", [][]byte{{0x81, 0xff, 0, 0, 1, 0, 0, 0, 0, 0, 1, 2, 3, 4}}, ws.OpClose, code(4413)},
-		{"no mask", [][]byte{appendFrame(nil, ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
+		{"no mask", [][]byte{ws.MustCompileFrame(ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
 		{"a message within a message", [][]byte{masked(ws.OpText, false, "{"), ping}, ws.OpClose, code(1002)},
 		{"a continuation of nothing", [][]byte{masked(ws.OpContinuation, true, "}")}, ws.OpClose, code(1002)},
 	}

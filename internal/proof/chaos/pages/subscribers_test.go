@@ -30,7 +30,8 @@ const (
 	memberVariable = "PAGES_MEMBER"
 	// A round is one command. It changes one order that all subscribers see, or ordersPerRound that one sees each.
 	rounds, ordersPerRound = 40, 50
-	dialers                = 8
+	// Subscribers connect by several dialers. On a busy machine one may miss the deadline for hello, and tries again.
+	dialers, attempts = 8, 5
 )
 
 var subscribers = flag.Int("subscribers", 0, "the number of subscribers to measure, at most 10,000")
@@ -129,6 +130,7 @@ func measure(t *testing.T, atRoute, shared bool) cost {
 		ws.WriteMessage(websocket.TextMessage, []byte(`{"t":"watch","id":1,"space":"orders","credit":10000`+filter+`}`))
 		for b := []byte(nil); !bytes.Contains(b, []byte("snapshot_end")); {
 			if _, b, err = ws.ReadMessage(); err != nil {
+				ws.Close()
 				return err
 			}
 		}
@@ -152,7 +154,12 @@ func measure(t *testing.T, atRoute, shared bool) cost {
 	for range dialers {
 		dialing.Go(func() {
 			for i := int(next.Add(1)); i <= *subscribers && !t.Failed(); i = int(next.Add(1)) {
-				if err := subscribe(buyerOf(i)); err != nil {
+				err := subscribe(buyerOf(i))
+				for try := 1; err != nil && try < attempts; try++ {
+					time.Sleep(time.Second)
+					err = subscribe(buyerOf(i))
+				}
+				if err != nil {
 					t.Error(err)
 				}
 			}
