@@ -3,4 +3,4 @@ package web
 import "github.com/spacegrid/spacegrid/internal/live"
 
 // SocketLimits bounds WebSocket connections. A zero field means its default.
-type SocketLimits = live.Limits
+type SocketLimits = live.SocketLimits

@@ -30,7 +30,7 @@ const (
 type broadcast struct {
 	topic  topic
 	page   *page // of any listener, since all have the same selection; nil on the HTTP port
-	limits *Limits
+	limits *SocketLimits
 	stop   context.CancelFunc
 	done   chan struct{} // closed when it has no goroutine and no listener any more
 	more   chan struct{} // capacity 1: the next batch is due earlier
@@ -57,7 +57,7 @@ type broadcastBatch struct {
 	sealed []byte // the cursor as listeners send it
 }
 
-func startBroadcast(ctx context.Context, t topic, p *page, limits *Limits, watch func(context.Context) (*grid.Watcher, error)) *broadcast {
+func startBroadcast(ctx context.Context, t topic, p *page, limits *SocketLimits, watch func(context.Context) (*grid.Watcher, error)) *broadcast {
 	b := &broadcast{topic: t, page: p, limits: limits, done: make(chan struct{}), more: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 	b.mu.listeners = map[*subscription]struct{}{}
 	b.mu.next = queue{maxEvents: limits.QueueEvents / batchesPerQueue, maxBytes: limits.QueueBytes / batchesPerQueue}

@@ -55,7 +55,7 @@ func FuzzFrames(f *testing.F) {
 		const most = 100
 		nc, _ := net.Pipe()
 		defer nc.Close()
-		c := newSocket(&Server{limits: Limits{FrameBytes: most}.withDefaults()}, nc)
+		c := newSocket(&Server{limits: SocketLimits{FrameBytes: most}.withDefaults()}, nc)
 		c.out.wakes.Store(1) // there is no writer
 		for r := bufio.NewReader(bytes.NewReader(sent)); ; {
 			message, err := c.next(r)

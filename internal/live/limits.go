@@ -2,8 +2,8 @@ package live
 
 import "time"
 
-// Limits bounds WebSocket connections. A zero field means its default.
-type Limits struct {
+// SocketLimits bounds WebSocket connections. A zero field means its default.
+type SocketLimits struct {
 	// Connections bounds the open WebSocket connections. Default 10,000.
 	Connections int
 	// Hello is how long a client may take to send its hello message. Default 5 s.
@@ -39,7 +39,7 @@ type Limits struct {
 	CursorEvery time.Duration
 }
 
-func (l Limits) withDefaults() Limits {
+func (l SocketLimits) withDefaults() SocketLimits {
 	orDefault(&l.Connections, 10_000)
 	orDefault(&l.Hello, 5*time.Second)
 	orDefault(&l.FrameBytes, 64<<10)

@@ -63,7 +63,7 @@ type Route struct {
 func NewRoute(config RouteConfig) *Route {
 	rt := &Route{config: config}
 	rt.server = NewServer(Config{
-		Grid: config.Grid, Limits: Limits{Connections: config.Connections, Subscriptions: 1},
+		Grid: config.Grid, Limits: SocketLimits{Connections: config.Connections, Subscriptions: 1},
 		Decode: decodeFromPage, Explain: rt.explain, CountReset: func(string) {}, CountRefusal: func() {},
 	})
 	return rt

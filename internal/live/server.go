@@ -49,7 +49,7 @@ var (
 // Config of a [Server]. Its functions are called concurrently. All are required, but pages need no ParseFilter.
 type Config struct {
 	Grid   *grid.Grid
-	Limits Limits
+	Limits SocketLimits
 	// Self is the member that clients are told they have reached. It may be empty.
 	Self grid.MemberID
 	// PublishTimeout is how long a message to a channel may wait for the grid.
@@ -70,7 +70,7 @@ type Config struct {
 type Server struct {
 	config Config
 	grid   *grid.Grid
-	limits Limits
+	limits SocketLimits
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 
@@ -79,7 +79,7 @@ type Server struct {
 	topics  topicRegistry
 
 	mu     sync.Mutex
-	taken  int // slots in use, at most Limits.Connections
+	taken  int // slots in use, at most SocketLimits.Connections
 	open   map[*socket]struct{}
 	closed bool
 	empty  chan struct{} // closed when the last slot is released; nil if Wait is not pending

@@ -41,7 +41,7 @@ func (c *socket) read() {
 	}
 }
 
-// next reads one message of at most Limits.FrameBytes, and handles any control frames that
+// next reads one message of at most SocketLimits.FrameBytes, and handles any control frames that
 // arrive meanwhile.
 func (c *socket) next(r *bufio.Reader) ([]byte, error) {
 	var message bytes.Buffer

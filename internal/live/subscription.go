@@ -20,7 +20,7 @@ const markEvery = 5 * time.Second
 //
 // A full queue applies backpressure: it blocks the goroutine, and with it the stream from the
 // member. The backlog stays in the member's changelog, so it needs no extra memory. If the queue
-// stays full for Limits.Slow, it is dropped, the client receives a reset, and the watch
+// stays full for SocketLimits.Slow, it is dropped, the client receives a reset, and the watch
 // restarts with a snapshot once there is credit.
 //
 // A subscription that listens to a broadcast has no goroutine; the broadcast fills its queue.
@@ -271,7 +271,7 @@ func (s *subscription) cursorDueLocked() bool {
 
 // push queues an item and settles its event, if any. Both happen under one lock, so the cursor that
 // mark reads covers everything that was sent. While the queue is full, push blocks; it returns
-// errSlow once the queue has not moved for Limits.Slow.
+// errSlow once the queue has not moved for SocketLimits.Slow.
 func (s *subscription) push(ctx context.Context, it item, of *grid.Event) error {
 	var slowTimer *time.Timer // made by the first wait
 	defer func() {
