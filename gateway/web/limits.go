@@ -62,6 +62,43 @@ type FeedLimits struct {
 	Quiet time.Duration
 }
 
+// SocketLimits bounds WebSocket connections. A zero field means its default.
+type SocketLimits struct {
+	// Connections bounds the open WebSocket connections. Default 10,000.
+	Connections int
+	// Hello is how long a client may take to send its hello message. Default 5 s.
+	Hello time.Duration
+	// FrameBytes bounds a message of a client. Default 64 KiB.
+	FrameBytes int
+	// FramesPerSecond is the rate of a client's messages, with a burst of one
+	// second's worth. Default 2,000.
+	FramesPerSecond int
+	// Ping is the interval between pings, with 10% jitter. A client that sends nothing for 2.5
+	// intervals is disconnected. Default 20 s.
+	Ping time.Duration
+	// Write is how long a client may take to accept one write. Default 10 s.
+	Write time.Duration
+	// Subscriptions of one connection. Default 64.
+	Subscriptions int
+	// QueueEvents and QueueBytes limit the queue of one subscription. One command may exceed them,
+	// because a command is never split. Defaults 4,096 and 1 MiB.
+	QueueEvents int
+	QueueBytes  int
+	// Slow is how long a queue may stay full without progress before its subscription is reset.
+	// Default 5 s: long enough for a garbage collection pause in the client, and far below the
+	// changelog's retention.
+	Slow time.Duration
+	// Credit is the most credit that a subscription can have outstanding. Default 100,000.
+	Credit int
+	// Batch is how long an event may be delayed to batch it with later ones, unless the client sets
+	// batch_ms. Default 10 ms.
+	Batch time.Duration
+	// CursorEvery is the shortest time between two cursors of a busy
+	// subscription. A cursor names every partition, so it is not put into every
+	// frame. Default 250 ms.
+	CursorEvery time.Duration
+}
+
 func (l Limits) withDefaults() Limits {
 	orDefault(&l.HeaderBytes, 16<<10)
 	orDefault(&l.HeaderTimeout, 5*time.Second)

@@ -13,7 +13,7 @@ import (
 // newSockets returns the server of /v1/ws.
 func (s *Server) newSockets() *live.Server {
 	return live.NewServer(live.Config{
-		Grid: s.grid, Limits: s.limits.Sockets, Self: s.config.Self, PublishTimeout: s.limits.RequestTimeout,
+		Grid: s.grid, Limits: live.SocketLimits(s.limits.Sockets), Self: s.config.Self, PublishTimeout: s.limits.RequestTimeout,
 		Decode: decodeMessage, ParseFilter: parseSocketFilter, Explain: explainToSocket,
 		CountReset:   func(reason string) { s.metrics.resets.WithLabelValues(reason).Inc() },
 		CountRefusal: s.metrics.refused.Inc,

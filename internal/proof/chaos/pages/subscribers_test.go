@@ -4,6 +4,7 @@ package pages
 
 import (
 	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"net/http"
@@ -180,12 +181,14 @@ func measure(t *testing.T, atRoute, shared bool) cost {
 		return len(delays)
 	}
 	for round := range rounds {
+		ctx, cancel := context.WithTimeout(ctx, patience)
 		must(0, g.Transact(ctx, func(tx *grid.Tx) error {
 			for i := range changes {
 				must(0, orders.In(tx).Write(timedOrder{fmt.Sprintf("{%d}%d", round, i), buyerOf(round*changes + i), time.Now().UnixMicro(), 42}))
 			}
 			return nil
 		}))
+		cancel()
 		await(t, "the round has arrived", func() bool { return arrived() >= (round+1)*deliveries })
 		time.Sleep(200 * time.Millisecond)
 	}
