@@ -77,8 +77,9 @@ func TestSubscribers(t *testing.T) {
 	}
 	for _, filters := range []string{"own", "shared"} {
 		var port, route cost
-		if t.Run(filters+"/port", func(t *testing.T) { port = measure(t, false, filters == "shared") }) &&
-			t.Run(filters+"/route", func(t *testing.T) { route = measure(t, true, filters == "shared") }) {
+		t.Run(filters+"/port", func(t *testing.T) { port = measure(t, false, filters == "shared") })
+		t.Run(filters+"/route", func(t *testing.T) { route = measure(t, true, filters == "shared") })
+		if port != (cost{}) && route != (cost{}) { // both have run to their end
 			t.Logf("%d subscribers, %s filters, route and port: %.0f and %.0f bytes each (%.2f times); p50 %v and %v; p99 %v and %v (%.2f times)",
 				*subscribers, filters, route.bytes, port.bytes, route.bytes/port.bytes, route.p50, port.p50, route.p99, port.p99, float64(route.p99)/float64(port.p99))
 		}
