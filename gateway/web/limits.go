@@ -112,7 +112,6 @@ func (l Limits) withDefaults() Limits {
 	orDefault(&l.QueryEntries, 10_000)
 	orDefault(&l.QueryBytes, 16<<20)
 	orDefault(&l.DrainTimeout, 5*time.Second)
-	l.Sockets = l.Sockets.withDefaults()
 	l.Feeds = l.Feeds.withDefaults()
 	return l
 }
@@ -124,23 +123,6 @@ func (l FeedLimits) withDefaults() FeedLimits {
 	orDefault(&l.Mark, 5*time.Second)
 	orDefault(&l.CursorEvery, 250*time.Millisecond)
 	orDefault(&l.Quiet, 20*time.Millisecond)
-	return l
-}
-
-func (l SocketLimits) withDefaults() SocketLimits {
-	orDefault(&l.Connections, 10_000)
-	orDefault(&l.Hello, 5*time.Second)
-	orDefault(&l.FrameBytes, 64<<10)
-	orDefault(&l.FramesPerSecond, 2_000)
-	orDefault(&l.Ping, 20*time.Second)
-	orDefault(&l.Write, 10*time.Second)
-	orDefault(&l.Subscriptions, 64)
-	orDefault(&l.QueueEvents, 4_096)
-	orDefault(&l.QueueBytes, 1<<20)
-	orDefault(&l.Slow, 5*time.Second)
-	orDefault(&l.Credit, 100_000)
-	orDefault(&l.Batch, 10*time.Millisecond)
-	orDefault(&l.CursorEvery, 250*time.Millisecond)
 	return l
 }
 

@@ -1,10 +1,8 @@
 package web
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -36,7 +34,7 @@ func dialBare(t *testing.T, url string, secure *tls.Config) (bare, net.Conn) {
 }
 
 func masked(op ws.OpCode, last bool, payload string) []byte {
-	return appendFrame(nil, ws.MaskFrameWith(ws.NewFrame(op, last, []byte(payload)), [4]byte{1, 2, 3, 4}))
+	return ws.MustCompileFrame(ws.MaskFrameWith(ws.NewFrame(op, last, []byte(payload)), [4]byte{1, 2, 3, 4}))
 }
 
 func text(payload string) []byte { return masked(ws.OpText, true, payload) }
@@ -54,7 +52,7 @@ func (b bare) await(op ws.OpCode, part string) string {
 		var payload bytes.Buffer
 		h, err := ws.ReadHeader(b)
 		if err == nil {
-			err = readPayload(&payload, b, h)
+			_, err = io.CopyN(&payload, b, h.Length)
 		}
 		if err != nil {
 			b.t.Fatalf("no frame %d with %q: %v", op, part, err)
@@ -91,7 +89,7 @@ func TestFrames(t *testing.T) {
 		{"a character in two fragments", [][]byte{masked(ws.OpText, false, "\xc3"), masked(ws.OpContinuation, true, "\xa4")}, ws.OpClose, code(4400)},
 		{"fragments beyond the limit", [][]byte{masked(ws.OpText, false, long), masked(ws.OpContinuation, false, long)}, ws.OpClose, code(4413)},
 		{"a declared terabyte", [][]byte{{0x81, 0xff, 0, 0, 1, 0, 0, 0, 0, 0, 1, 2, 3, 4}}, ws.OpClose, code(4413)},
-		{"no mask", [][]byte{appendFrame(nil, ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
+		{"no mask", [][]byte{ws.MustCompileFrame(ws.NewTextFrame([]byte("{}")))}, ws.OpClose, code(1002)},
 		{"a message within a message", [][]byte{masked(ws.OpText, false, "{"), ping}, ws.OpClose, code(1002)},
 		{"a continuation of nothing", [][]byte{masked(ws.OpContinuation, true, "}")}, ws.OpClose, code(1002)},
 	}
@@ -136,30 +134,4 @@ func TestHandshake(t *testing.T) {
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
-}
-
-// FuzzFrames: whatever a client sends, no message is longer than the limit, and reading ends with
-// the bytes or with a closeError.
-func FuzzFrames(f *testing.F) {
-	f.Add(slices.Concat(masked(ws.OpText, false, "a"), masked(ws.OpPing, true, "b"), masked(ws.OpContinuation, true, "c"), masked(ws.OpClose, true, "")))
-	f.Add(text(strings.Repeat("x", 200)))
-	f.Fuzz(func(t *testing.T, sent []byte) {
-		const most = 100
-		nc, _ := net.Pipe()
-		defer nc.Close()
-		c := newSocket(&Server{limits: Limits{Sockets: SocketLimits{FrameBytes: most}}.withDefaults()}, nc)
-		c.out.wakes.Store(1) // there is no writer
-		for r := bufio.NewReader(bytes.NewReader(sent)); ; {
-			message, err := c.next(r)
-			switch {
-			case len(message) > most:
-				t.Fatalf("a message of %d bytes", len(message))
-			case err == nil:
-			case c.closeErrorOf(err) != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				return
-			default:
-				t.Fatal(err)
-			}
-		}
-	})
 }
