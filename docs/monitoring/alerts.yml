@@ -248,6 +248,20 @@ groups:
         annotations:
           summary: "A scheduled run keeps failing, or no process runs it"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridUnitUnready
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-unready"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An instance of a unit takes no calls, or a member is slow to deploy it"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridUnitOutdated
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-outdated"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An update has left instances on another version"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridUnitFailing
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="unit-failing"}) == 1
         for: 5m

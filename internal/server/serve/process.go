@@ -47,6 +47,8 @@ type Process struct {
 	// Opened is called after the grid opens and before its ports are served. Ready is called when
 	// the grid can serve requests. Either may be nil.
 	Opened, Ready func(context.Context, *grid.Grid) error
+
+	program string // see dispatch.Instance.Program
 }
 
 // RunMember runs a member until ctx ends. If its disk fails it ends the process.
@@ -157,7 +159,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	}()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	g.Host().Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Stop: stop})
+	g.Host().Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Program: p.program, Stop: stop})
 	ctx, dismissed := p.untilDismissed(ctx, g)
 	defer func() { err = errors.Join(err, dismissed()) }()
 	defer p.monitor(ctx, g)()

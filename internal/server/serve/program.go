@@ -2,7 +2,10 @@ package serve
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"flag"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,7 +17,10 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-const workerFlag = "worker"
+const (
+	workerFlag       = "worker"
+	programHashBytes = 8
+)
 
 // workerFlags are the flags that apply with --worker.
 var workerFlags = []string{workerFlag, configFlag, "log-format", "addr", "name", "app", "http", "allow-origin", "drain-delay", "insecure", "log-level"}
@@ -92,6 +98,9 @@ func (p *Program) check(flags *pflag.FlagSet) (err error) {
 
 func (p *Program) run(ctx context.Context) error {
 	p.Begun, p.Ready = true, p.deploy
+	if path, err := os.Executable(); err == nil && os.Getenv(revisionVariable) == "" {
+		p.program, _ = HashProgram(path) // without it, an update counts this process as outdated
+	}
 	if p.worker {
 		p.Opened = p.expect
 		return p.RunWorker(ctx, p.addrs)
@@ -100,6 +109,20 @@ func (p *Program) run(ctx context.Context) error {
 		p.Config.Units = append(p.Config.Units, u.Name())
 	}
 	return p.RunMember(ctx)
+}
+
+// HashProgram returns the hash by which a provisioner recognises its program in a process that it has not started.
+func HashProgram(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	hash := sha256.New()
+	if _, err := io.Copy(hash, f); err != nil {
+		return "", err
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:programHashBytes]), nil
 }
 
 // expect keeps a worker's /readyz failing until all units are deployed.

@@ -128,6 +128,7 @@ type unit struct {
 type Identity struct {
 	Name     string // of a worker; empty keeps the generated one
 	Revision string
+	Program  string // see Instance.Program
 	// Stop begins to shut a worker down, and does not block. If it is nil, StopWorker fails.
 	Stop func()
 }

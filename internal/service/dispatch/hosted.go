@@ -179,7 +179,7 @@ func (h *Hosted) instance() Instance {
 		State: Ready, ReadySince: h.readySince.UTC(), Runs: h.spec.Runs, Grace: h.spec.Grace, JobSpaces: h.spec.JobSpaces,
 		Rates: h.unit.meter.rates(now), Totals: h.spec.Totals(), CPU: min(d.cpu.rate(now, cpuTotal(), window), 1),
 	}
-	if h.spec.Functions != nil {
+	if in.Program = d.identity.Program; h.spec.Functions != nil {
 		in.Functions = h.spec.Functions()
 	}
 	in.JobRate = h.jobs.rate(now, float64(in.Jobs.Completed), window)

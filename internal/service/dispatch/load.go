@@ -73,6 +73,7 @@ type Instance struct {
 	Member     string        `json:"member"`             // itself, or the one that it is attached to
 	Version    string        `json:"version,omitempty"`  // the application's own
 	Revision   string        `json:"revision,omitempty"` // given by whatever started the process
+	Program    string        `json:"program,omitempty"`  // a hash of its executable, if it has no Revision
 	Host       string        `json:"host"`
 	PID        int           `json:"pid"`
 	State      State         `json:"state"`

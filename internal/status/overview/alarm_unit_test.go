@@ -7,6 +7,17 @@ var unitConditions = map[string]func(*View, *Member){
 	"scaling-ineffective unit shop": withUnit(ProvisionerRunning, "scaling-ineffective"),
 	"unit-no-signal unit shop":      withUnit(ProvisionerRunning, "unit-no-signal"),
 	"provisioner-away unit shop":    withUnit(ProvisionerAway, "unit-failing"),
+	"unit-outdated unit shop":       withUnit(ProvisionerRunning, "unit-outdated"),
+	"unit-unready unit shop": func(_ *View, m *Member) {
+		m.sample.Unready = []UnreadyUnit{{Unit: "shop", Instance: "w1", Why: "its view is stale"}}
+	},
+	// A deployment is an alarm only on a member that has been running for a while.
+	"unit-unready unit slow": func(v *View, m *Member) {
+		first := &v.Members[0]
+		first.sample.Process, m.sample.Process = &Process{Uptime: deployGrace / 2}, &Process{Uptime: deployGrace}
+		first.sample.Unready = []UnreadyUnit{{Unit: "fresh", Instance: first.Name, Why: "it opens its spaces", Deploying: true}}
+		m.sample.Unready = []UnreadyUnit{{Unit: "slow", Instance: m.Name, Why: "it opens its spaces", Deploying: true}}
+	},
 }
 
 func withUnit(state, alarm string) func(*View, *Member) {

@@ -43,6 +43,10 @@ type Sample struct {
 	Certificate *Certificate `json:"certificate,omitempty"`
 	// Views are those of the first MaxSpaces replicated and eventual spaces, by name.
 	Views []SpaceView `json:"views,omitempty"`
+	// Deploying says that the member would be ready, but for units that it has not deployed yet.
+	Deploying bool `json:"deploying,omitempty"`
+	// Unready are the first MaxUnreadyUnits instances, of the member and of its workers, that take no calls.
+	Unready []UnreadyUnit `json:"unready,omitempty"`
 	// Operations is set by the Source. It crosses the wire as Process.Spaces.
 	Operations map[string]meter.Operations `json:"-"`
 }
