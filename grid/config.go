@@ -90,9 +90,9 @@ type Config struct {
 	// Backups lets the member write scheduled backups and restore one. It is set by spacegrid serve and
 	// by package member.
 	Backups schedule.Hosting
-	// Units names the processing units that the program will deploy. The member may become a leader
-	// before they are deployed. Calls to these units then wait instead of failing with
-	// ErrUnknownHandler.
+	// Units names the processing units that the program will deploy. Until each is deployed, or has a
+	// handler from [Grid.Handle], the member does not report ready, and leads only while no member
+	// that has its units can. Calls to these units then wait instead of failing with ErrUnknownHandler.
 	Units []string
 	// Alarms are the thresholds at which a sink, including the member's own store, logs a message and
 	// raises an alarm in its status. Zero fields use their defaults.

@@ -36,6 +36,14 @@ type Eventual[T any] struct {
 // While it is open, all operations of the Grid on the space's entries are local, also those through
 // a [Space] or a [Batch]. On a member they always are.
 func OpenEventual[T any](ctx context.Context, g *Grid, name string) (*Eventual[T], error) {
+	v, err := keptOpen(ctx, func(ctx context.Context) (*View[T], error) { return openEventual[T](ctx, g, name) })
+	if err != nil {
+		return nil, err
+	}
+	return &Eventual[T]{*v}, nil
+}
+
+func openEventual[T any](ctx context.Context, g *Grid, name string) (*View[T], error) {
 	s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Eventual)
 	if err != nil {
 		return nil, err
@@ -46,19 +54,16 @@ func OpenEventual[T any](ctx context.Context, g *Grid, name string) (*Eventual[T
 			Detail: fmt.Sprintf("space %q is %s, not eventual, and the mode is fixed when a space is created", name, s.def.Mode),
 		}
 	}
-	v, err := s.openView(ctx, ViewOptions{MaxStale: Forever})
-	if err != nil {
-		return nil, err
-	}
-	return &Eventual[T]{*v}, nil
+	return s.openView(ctx, ViewOptions{MaxStale: Forever})
 }
 
 // Write stores a value under its key. The options are [WithLease] and [KeepLease].
 func (e *Eventual[T]) Write(ctx context.Context, v T, options ...WriteOption) error {
-	if err := e.view.checkOpen(); err != nil {
+	open := e.view.now()
+	if err := open.checkOpen(); err != nil {
 		return err
 	}
-	_, err := e.view.space.Write(ctx, v, options...)
+	_, err := open.space.Write(ctx, v, options...)
 	return err
 }
 
@@ -67,29 +72,32 @@ func (e *Eventual[T]) Write(ctx context.Context, v T, options ...WriteOption) er
 // journal. A Read followed by a Write has no such promise: a write that arrives between the two is
 // overwritten like any earlier one.
 func (e *Eventual[T]) Update(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
-	if err := e.view.checkOpen(); err != nil {
+	v := e.view.now()
+	if err := v.checkOpen(); err != nil {
 		return err
 	}
-	return e.view.space.UpdateWith(ctx, key, change, options...)
+	return v.space.UpdateWith(ctx, key, change, options...)
 }
 
 // Change applies mutations to the entry under a key, as [Space.Change] does. Without [OrCreate] it
 // returns ErrNotFound if this process sees no such entry.
 func (e *Eventual[T]) Change(ctx context.Context, key any, parts ...ChangePart) error {
-	if err := e.view.checkOpen(); err != nil {
+	v := e.view.now()
+	if err := v.checkOpen(); err != nil {
 		return err
 	}
-	s := e.view.space
+	s := v.space
 	_, err := s.g.change(ctx, &s.def, key, s.codec.KeyField, s.checked(parts))
 	return err
 }
 
 // Delete removes the entry under a key, and reports whether this process saw one.
 func (e *Eventual[T]) Delete(ctx context.Context, key any) (bool, error) {
-	if err := e.view.checkOpen(); err != nil {
+	v := e.view.now()
+	if err := v.checkOpen(); err != nil {
 		return false, err
 	}
-	return e.view.space.Delete(ctx, key)
+	return v.space.Delete(ctx, key)
 }
 
 // Read returns the value under a key, with the pending writes that this process has, or ErrNotFound.
@@ -119,10 +127,11 @@ func (e *Eventual[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregat
 // then as durable as any acknowledged write. It fails with ErrUnavailable if ctx ends first, or after
 // 10 seconds if ctx has no deadline. The writes stay pending then, and must not be repeated.
 func (e *Eventual[T]) Sync(ctx context.Context) error {
-	if err := e.view.checkOpen(); err != nil {
+	v := e.view.now()
+	if err := v.checkOpen(); err != nil {
 		return err
 	}
-	return e.view.view.SyncWrites(ctx)
+	return v.view.SyncWrites(ctx)
 }
 
 // Close waits up to 5 seconds for the pending writes of this Grid, and frees the space's memory. The

@@ -59,6 +59,7 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	for _, unit := range c.Units {
 		host.Expect(unit, true)
 	}
+	host.Deployments.Begin(c.Units)
 	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host, scatterSlots: newScatterSlots()}
 }
 
@@ -92,6 +93,7 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 		g.handlers.across.Add(1)
 	}
 	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil)}
+	g.host.Deployments.End(unit) // a program may register its handlers without package processingunit
 	return nil
 }
 
@@ -107,6 +109,12 @@ func (g *Grid) Unhandle(unit, name string) {
 	}
 	delete(g.handlers.byName, handlerName{unit, name})
 }
+
+// Deployed returns a channel that is closed once the units of Config.Units are deployed.
+func (h *handlerRegistry) Deployed() <-chan struct{} { return h.host.Deployments.Done() }
+
+// Deploying calls each for those that are not, with what their deployment is doing.
+func (h *handlerRegistry) Deploying(each func(unit, step string)) { h.host.Deployments.Pending(each) }
 
 // Invoke implements cluster.Invoker.
 func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, v cluster.View) ([]space.Op, error) {

@@ -56,6 +56,7 @@ func (v *View[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page
 	if o.Archive || o.Consistent {
 		return Page[T]{}, &space.Error{Code: space.CodeInvalid, Detail: "a view has no archive and no snapshots", Hint: "query View.Space instead"}
 	}
+	v = v.now()
 	if err := v.check(ctx); err != nil {
 		return Page[T]{}, err
 	}

@@ -56,6 +56,10 @@ type View[T any] struct {
 	filtered    bool
 	consistency view.Consistency
 	closed      *atomic.Bool
+
+	// keeper is set, and nothing else, in the view of a unit. kept is set in its openings.
+	keeper *viewKeeper[T]
+	kept   bool
 }
 
 // OpenView returns a view of a space, and blocks until it is loaded or ctx ends. It opens the space as
@@ -69,11 +73,13 @@ func OpenView[T any](ctx context.Context, g *Grid, name string, o ViewOptions) (
 	if o.MaxStale < Forever || o.MaxBytes < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "MaxStale or MaxBytes of a view is negative"}
 	}
-	s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Replicated)
-	if err != nil {
-		return nil, err
-	}
-	return s.openView(ctx, o)
+	return keptOpen(ctx, func(ctx context.Context) (*View[T], error) {
+		s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Replicated)
+		if err != nil {
+			return nil, err
+		}
+		return s.openView(ctx, o)
+	})
 }
 
 func (s *Space[T]) openView(ctx context.Context, o ViewOptions) (*View[T], error) {
@@ -99,7 +105,7 @@ func (s *Space[T]) openView(ctx context.Context, o ViewOptions) (*View[T], error
 }
 
 // Space returns the space itself, for writes and linearizable reads.
-func (v *View[T]) Space() *Space[T] { return v.space }
+func (v *View[T]) Space() *Space[T] { return v.now().space }
 
 // Read returns the value under a key, or ErrNotFound. It fails with ErrStale if the view is too old,
 // and does not fall back to the leaders, because all instances would do so at once.
@@ -110,6 +116,7 @@ func (v *View[T]) Read(ctx context.Context, key any) (T, error) {
 
 // ReadVersion is Read with the entry's version, which can be used with [IfVersion].
 func (v *View[T]) ReadVersion(ctx context.Context, key any) (value T, version Version, err error) {
+	v = v.now()
 	k, err := Key(key)
 	if err != nil {
 		return value, 0, err
@@ -151,7 +158,7 @@ func (v *View[T]) checkOpen() error {
 	if v.closed.Load() {
 		return fmt.Errorf("%w: the view of space %q", ErrClosed, v.space.def.Name)
 	}
-	return v.view.Err()
+	return v.explainEnd(v.view.Err())
 }
 
 // viewError converts the error of a read from a view.
@@ -167,6 +174,7 @@ func viewError(err error) error {
 func (v *View[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var none T
+		v := v.now()
 		filter, err := v.filter(ctx, f)
 		more := true
 		if err == nil {
@@ -207,6 +215,7 @@ func (v *View[T]) Count(ctx context.Context, f Filter) (int64, error) {
 // Aggregate computes an aggregate over the entries that match a filter, as [Space.Aggregate] does,
 // but in this process.
 func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
+	v = v.now()
 	filter, err := v.filter(ctx, f)
 	if err != nil {
 		return nil, err
@@ -220,11 +229,12 @@ func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation)
 
 // Age returns how old the view may be: it has every write that was acknowledged longer ago than that,
 // to anybody. The leaders confirm this four times a second, each with a quorum. Age does not block.
-func (v *View[T]) Age() time.Duration { return v.view.Age() }
+func (v *View[T]) Age() time.Duration { return v.now().view.Age() }
 
 // Sync blocks until the view has every write that was acknowledged before the call, to anybody. It
 // fails with ErrUnavailable if ctx ends first, or after 10 seconds if ctx has no deadline.
 func (v *View[T]) Sync(ctx context.Context) error {
+	v = v.now()
 	if err := v.check(ctx); err != nil {
 		return err
 	}
@@ -233,7 +243,10 @@ func (v *View[T]) Sync(ctx context.Context) error {
 
 // Close frees the view's memory. It is safe to call twice.
 func (v *View[T]) Close() error {
-	if v.closed.Swap(true) {
+	if v.keeper != nil {
+		v.keeper.stop()
+	}
+	if v = v.now(); v.closed.Swap(true) {
 		return nil
 	}
 	return v.view.Release()
@@ -246,7 +259,7 @@ type TxView[T any] struct {
 }
 
 // In returns the view as a transaction sees it.
-func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx, v} }
+func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx, v.now()} }
 
 // Read is [TxSpace.Read] without a round trip. The first attempt of [Grid.Transact] reads the view,
 // and the commit validates that read like any other. If it was out of date, the next attempt reads

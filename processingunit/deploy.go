@@ -35,6 +35,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	}
 	err := u.setUp(ctx, g)
 	if err == nil {
+		g.Host().Deployments.Step(u.name, "it runs its OnReady hooks")
 		err = u.runReadyHooks(ctx, g)
 	}
 	var unhealthy error
@@ -54,19 +55,23 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	if err != nil {
 		u.mu.g, u.mu.deploying = nil, false
 		u.closeViews()
+		g.Host().Deployments.Step(u.name, "its deployment has failed")
 		return err
 	}
 	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g)
+	g.Host().Deployments.End(u.name)
 	return nil
 }
 
 // setUp creates what the unit needs in the grid. Every step is idempotent, so any process may
 // repeat it.
 func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
+	g.Host().Deployments.Step(u.name, "it waits for the grid")
 	if err := g.Router().Ready(ctx); err != nil {
 		return err
 	}
 	for _, step := range u.setups {
+		g.Host().Deployments.Step(u.name, "it opens its spaces")
 		err := step(ctx, g)
 		for isTransient(err) && sleep(ctx, retryPause) {
 			err = step(ctx, g)

@@ -122,7 +122,7 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,
 		Services:  map[string]dispatch.Service{},
-		Views:     func() (time.Duration, error) { return oldestView(views) },
+		Views:     func() (time.Duration, error) { return u.oldestView(views) },
 		Totals:    func() dispatch.Totals { return host.Totals(u.name) },
 		Functions: func() []dispatch.Function { return host.Functions(u.name) },
 		Logger:    cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
@@ -177,12 +177,12 @@ func (u *Unit) keepChecking(ctx context.Context, hosted *dispatch.Hosted, log *s
 	}
 }
 
-func oldestView(views []openView) (oldest time.Duration, stale error) {
+func (u *Unit) oldestView(views []openView) (oldest time.Duration, stale error) {
 	for _, v := range views {
 		age := v.Age()
 		if oldest = max(oldest, age); v.maxStale > 0 && age > v.maxStale {
 			stale = fmt.Errorf("the view of space %q is older than %v", v.name, v.maxStale)
 		}
 	}
-	return oldest, stale
+	return oldest, cmp.Or(u.endedViews.first(), stale)
 }

@@ -81,6 +81,8 @@ type Unit struct {
 	slots  *hosting.Slots
 	// checking is set while the readiness checks run.
 	checking atomic.Bool
+	// endedViews are those that wait to be opened again.
+	endedViews endedViews
 
 	// The fields below are frozen once deployment has begun.
 	handlers map[string]grid.Handler
@@ -178,13 +180,16 @@ func SpaceWith[T any](u *Unit, name string, o grid.SpaceOptions) *grid.Space[T] 
 // grid.OpenView when the unit is deployed, so the unit is ready only once the view is loaded. Do not use
 // the result before that, or after [Unit.Drain], which closes it.
 //
+// If the space is dropped, reads fail with grid.ErrUnavailable and the unit is not ready, until a space of that name
+// exists again and the view has loaded it.
+//
 // A handler's reads from a view are not part of its transaction. They may be stale, and the handler is
 // not run again if they change.
 func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 	v := new(grid.View[T])
 	u.add("view", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenView[T](ctx, g, name, o)
+			opened, err := grid.OpenView[T](u.openingView(ctx, g, name), g, name, o)
 			if err == nil {
 				*v = *opened
 				u.mu.Lock()
@@ -198,7 +203,8 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 }
 
 // Eventual declares an eventual space of the unit. It is opened as by grid.OpenEventual when the unit
-// is deployed, and stays open until the grid is closed. Do not use the result before that.
+// is deployed, and stays open until the grid is closed. Do not use the result before that. Like a [View], it follows
+// a space that is dropped and created again.
 //
 // Write to it from services, routes, jobs and schedules. A method's handler may be run several times for one
 // request, and would repeat the write each time.
@@ -206,7 +212,7 @@ func Eventual[T any](u *Unit, name string) *grid.Eventual[T] {
 	e := new(grid.Eventual[T])
 	u.add("view", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenEventual[T](ctx, g, name)
+			opened, err := grid.OpenEventual[T](u.openingView(ctx, g, name), g, name)
 			if err == nil {
 				*e = *opened
 			}

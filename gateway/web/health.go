@@ -69,9 +69,15 @@ func (s *Server) memberReady(ctx context.Context) error {
 	if s.config.Self == "" {
 		return nil
 	}
-	var st memberStatus
+	var st struct {
+		Ready     bool   `json:"ready"`
+		Deploying string `json:"deploying"`
+	}
 	if err := s.ask(ctx, "status", &st); err != nil {
 		return err
+	}
+	if st.Deploying != "" {
+		return errors.New(st.Deploying)
 	}
 	if !st.Ready {
 		return errors.New("the member does not serve all its groups yet, or its store is being filled (spacegrid status)")

@@ -125,7 +125,7 @@ func (f bootstrapper) run() {
 			continue
 		}
 		told = meta
-		if err := f.network.gossip.UpdateMeta(meta); err != nil && f.ctx.Err() == nil {
+		if err := f.network.announce(); err != nil && f.ctx.Err() == nil {
 			f.log.Warn("others are not told that this member is part of the cluster", "err", err)
 		}
 	}

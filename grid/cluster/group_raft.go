@@ -30,6 +30,8 @@ type raftGroup struct {
 	staying func(MemberID) bool // see localNode.staying
 	order   *commitOrder
 
+	deploying func(MemberID) bool // see localNode.seemsDeploying
+
 	fsm    *groupFSM
 	group  *replica.Group
 	opened atomic.Bool // group is set; raft may call back before that
@@ -99,14 +101,20 @@ func (h *raftGroup) transfer(ctx context.Context, to replica.ServerID) error {
 }
 
 // handOver transfers leadership to any other voter. It waits for one to catch up as long as some
-// voter is alive and not leaving. It reports whether another replica leads or is about to.
+// voter is alive and not leaving. It reports whether another replica leads or is about to. A voter that is
+// deploying is chosen only if there is no other, or after deployedPatience.
 func (h *raftGroup) handOver(ctx context.Context) bool {
+	began := time.Now()
+	deploying := func(m replica.GroupMember) bool { return h.deploying(MemberID(m.ID.Member)) }
 	for hope := true; hope && h.term.Load() != 0; {
 		hope = false
-		for _, m := range byFitness(h.control.State(), h.group) {
-			if !m.Voter || m.ID == h.self || !h.staying(MemberID(m.ID.Member)) {
-				continue
-			}
+		voters := slices.DeleteFunc(byFitness(h.control.State(), h.group), func(m replica.GroupMember) bool {
+			return !m.Voter || m.ID == h.self || !h.staying(MemberID(m.ID.Member))
+		})
+		if deployed := slices.DeleteFunc(slices.Clone(voters), deploying); len(deployed) > 0 && time.Since(began) < deployedPatience {
+			voters = deployed
+		}
+		for _, m := range voters {
 			if h.group.CaughtUp(m.ID) && h.transfer(ctx, m.ID) == nil {
 				return true
 			}

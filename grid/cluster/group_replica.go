@@ -63,7 +63,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	h := &groupReplica{
 		raftGroup: raftGroup{
 			id: id, self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), attempt: g.Bootstrap.Attempt,
-			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying, order: &n.order,
+			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying, deploying: n.seemsDeploying, order: &n.order,
 		},
 		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),

@@ -40,6 +40,8 @@ type statusView struct {
 	// Missing names the partitions that no store has, and whose groups are waiting for such a store.
 	// Only the leader of the control group reports it.
 	Missing string `json:"missing,omitempty"`
+	// Deploying says which unit the member is still deploying, if nothing else keeps it from being ready.
+	Deploying string `json:"deploying,omitempty"`
 }
 
 type groupView struct {
@@ -254,6 +256,13 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		})
 		busy = cmp.Or(busy, err)
 		v.Ready = v.Ready && len(shown.Copying) == 0
+	}
+	if d, ok := in.n.cfg.Handlers.(deployer); ok {
+		d.Deploying(func(unit, step string) {
+			if v.Ready {
+				v.Ready, v.Deploying = false, fmt.Sprintf("unit %s is being deployed: %s", unit, step)
+			}
+		})
 	}
 	return v, busy
 }

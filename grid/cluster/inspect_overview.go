@@ -67,6 +67,7 @@ func (in inspector) Sample() *overview.Sample {
 	defer cancel()
 	status, busy := in.statusView(ctx)
 	s := &overview.Sample{Ready: status.Ready, Missing: status.Missing, Operations: in.operations()}
+	s.Deploying, s.Unready = status.Deploying != "", in.n.unreadyUnits()
 	if busy == nil {
 		s.Entries = new(int64(status.Entries))
 	}

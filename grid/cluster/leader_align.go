@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -207,8 +208,10 @@ func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error
 	}
 	members := lp.members()
 	for _, r := range successors {
-		if to := serverID(g, r); members[to] && lp.group.CaughtUp(to) && lp.staying(r.Member) {
-			lp.offered = time.Now()
+		if to := serverID(g, r); members[to] && lp.group.CaughtUp(to) && lp.staying(r.Member) && !lp.deploying(r.Member) {
+			if lp.offered = time.Now(); !lp.hasUnits(ctx, r.Member) {
+				continue
+			}
 			if err = lp.transfer(ctx, to); err == nil {
 				break
 			}
@@ -221,6 +224,9 @@ func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error
 // group's replicas have settled.
 func (lp *leaderLoop) stepDown(ctx context.Context) error {
 	s := lp.control.State()
+	if deploying(lp.cfg) {
+		return lp.yield(ctx, s)
+	}
 	if g, ok := s.Group(lp.id); ok && !control.ShouldLead(s, MemberID(lp.self.Member)) {
 		return lp.prefer(ctx, s, g)
 	}
@@ -249,7 +255,7 @@ func (n *localNode) seemsAlive(m MemberID) bool {
 func (n *localNode) staying(m MemberID) bool {
 	for _, p := range n.peers() {
 		if p.Member == m {
-			return p.Status == Alive && p.Flags&(FlagDraining|FlagLeaving) == 0
+			return p.Status == Alive && p.Flags&FlagLeaving == 0 && p.Flags&(FlagDraining|gossip.FlagDeploying) != FlagDraining
 		}
 	}
 	return false

@@ -311,6 +311,9 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	n.wg.Go(n.followPeers)
+	if deploying(&n.cfg) {
+		n.wg.Go(n.announceDeployed)
+	}
 	if n.storage != nil {
 		n.wg.Go((&diskWatcher{n: n}).run)
 	}
@@ -454,9 +457,8 @@ func (n *localNode) leave(ended []*groupReplica) error {
 func (n *localNode) handOver() {
 	if n.gossip != nil {
 		// Advertise draining, so that other members do not transfer the leaderships back.
-		meta := n.describe()
-		meta.Flags |= FlagDraining
-		if err := n.gossip.UpdateMeta(meta); err != nil {
+		n.draining.Store(true)
+		if err := n.announce(); err != nil {
 			n.log.Debug("others do not hear that this member goes", "err", err)
 		}
 	}

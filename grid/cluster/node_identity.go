@@ -138,7 +138,7 @@ func (n *localNode) outlive() error {
 	if former < n.incarnation {
 		return nil
 	}
-	return errors.Join(n.supersede(former), n.gossip.UpdateMeta(n.describe()))
+	return errors.Join(n.supersede(former), n.announce())
 }
 
 // supersede moves to an incarnation above former and persists it.

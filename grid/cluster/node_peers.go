@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,9 @@ type peerServer struct {
 	keys    gossip.Keyring              // of gossip; empty in an open grid
 	peering wake.Notifier               // signals a change in gossip's view of the members
 	twin    atomic.Pointer[logThrottle] // where and when another process last used this member's name
+
+	draining   atomic.Bool // the member is handing over its leaderships in order to stop
+	announcing sync.Mutex  // keeps an older description from replacing a newer one
 }
 
 func (ps *peerServer) listen(ctx context.Context, secure func(context.Context, net.Listener) (net.Listener, error)) error {
@@ -136,7 +140,19 @@ func (ps *peerServer) describe() Meta {
 	if ps.sameHost() {
 		meta.Flags |= gossip.FlagSameHost
 	}
+	if ps.draining.Load() {
+		meta.Flags |= FlagDraining
+	} else if deploying(&ps.cfg) {
+		meta.Flags |= FlagDraining | gossip.FlagDeploying
+	}
 	return meta
+}
+
+// announce has gossip publish the current description of this member.
+func (ps *peerServer) announce() error {
+	ps.announcing.Lock()
+	defer ps.announcing.Unlock()
+	return ps.gossip.UpdateMeta(ps.describe())
 }
 
 // known returns all members that gossip knows, including this one and those that are gone.

@@ -21,7 +21,8 @@ type memberSurvey struct {
 	Leads     map[GroupID]groupSurvey `json:"leads"`
 	Snapshots map[GroupID]scale.Copy  `json:"snapshots"`
 	Received  int64                   `json:"received"`
-	Stopping  bool                    `json:"stopping"` // see Node.PrepareStop
+	Stopping  bool                    `json:"stopping"`            // see Node.PrepareStop
+	Deploying bool                    `json:"deploying,omitempty"` // its units are not deployed yet
 }
 
 type groupSurvey struct {
@@ -84,7 +85,7 @@ type surveyCollector struct{ n *localNode }
 func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n
 	own := &memberSurvey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.copyThrottle.received.Load()}
-	own.Stopping = n.dismissal.stopping.Load()
+	own.Stopping, own.Deploying = n.dismissal.stopping.Load(), deploying(&n.cfg)
 	if term, leads := n.cgroup.Leading(); leads {
 		led := groupSurvey{Term: term}
 		led.addVoters(n.cgroup, n.controlID)

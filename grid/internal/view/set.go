@@ -240,6 +240,18 @@ func (s *Set) start(def *space.Definition, o Options) *View {
 	return v
 }
 
+// Go runs a task that belongs to the views. Its context ends with [Set.Stop], which waits for it. Go reports false,
+// and does nothing, if the set has stopped.
+func (s *Set) Go(task func(context.Context)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return false
+	}
+	s.wg.Go(func() { task(s.ctx) })
+	return true
+}
+
 func (s *Set) remove(v *View) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

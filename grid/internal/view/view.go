@@ -137,6 +137,9 @@ func (v *View) Err() error {
 	return context.Cause(v.ctx)
 }
 
+// Done returns a channel that is closed when the view has ended.
+func (v *View) Done() <-chan struct{} { return v.ctx.Done() }
+
 // Name returns the name of the space.
 func (v *View) Name() string { return v.def.Name }
 

@@ -24,6 +24,8 @@ type Host struct {
 	// Starting, if not nil, is a check of /readyz for work that the process does once at its start.
 	// It is set before the HTTP port is served.
 	Starting func() error
+	// Deployments are the units that a member still has to deploy after its start.
+	Deployments Deployments
 
 	mu       sync.Mutex
 	log      *slog.Logger

@@ -21,6 +21,9 @@ const (
 	FlagLeaving  Flags = 1 << 3 // it goes now; set by Gossip.Leave
 	// FlagSameHost says that Meta.Peer is on the IP address of its gossip, so others need not resolve it.
 	FlagSameHost Flags = 1 << 4
+	// FlagDeploying says that its units are not deployed yet. It comes with FlagDraining, which then means nothing more:
+	// that is the flag for which members of release 0.5 withhold a leadership.
+	FlagDeploying Flags = 1 << 5
 )
 
 // MaxVersionBytes bounds the version of the program in [Meta].
