@@ -27,12 +27,12 @@ func (a *app) unitCommand() *cobra.Command {
   run: [./shop]
   instances: {min: 3, max: 20}
   target: {concurrency: 40, cpu: 0.7, jobs: 50}
-  members: {min: 3}    # optional: start the grid too`,
+  members: {min: 3}    # optional: start the grid too; secure: true secures it`,
 		Example: `  spacegrid unit run shop.yaml
   spacegrid unit status shop
   go build -o shop . && spacegrid unit update shop`,
 	}
-	c.AddCommand(a.unitListCommand(), a.unitRunCommand(), a.unitApplyCommand(), a.unitStatusCommand(), a.unitScaleCommand(), a.unitUpdateCommand(), a.unitRollbackCommand())
+	c.AddCommand(a.unitListCommand(), a.unitRunCommand(), a.unitApplyCommand(), a.unitStatusCommand(), a.unitScaleCommand(), a.unitUpdateCommand(), a.unitRestartCommand(), a.unitRollbackCommand())
 	// A denial names a level on the system space. The rules that include it are the better advice.
 	for _, sub := range c.Commands() {
 		run := sub.RunE

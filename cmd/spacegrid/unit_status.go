@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -120,6 +121,9 @@ func (a *app) showUnit(r *unitReport) error {
 	}
 	if u := s.Update; u.State != "" {
 		line("update", "%s → %s %s: %s", u.From, cmp.Or(u.To, "?"), u.State, u.Detail)
+		if u.Waits != "" {
+			line("waiting for", "%s", u.Waits)
+		}
 	}
 	for _, alarm := range s.Alarms {
 		line("alarm", "%s: %s", alarm.Name, alarm.Says)
@@ -160,7 +164,7 @@ func instanceTable(instances []dispatch.Instance, s *autoscale.Status) *cli.Tabl
 	}
 	for _, p := range s.Processes {
 		if !s.Away(time.Now()) && !slices.ContainsFunc(instances, func(in dispatch.Instance) bool { return in.Name == p.Name }) {
-			t.Add(p.Name, roles[!p.Member], p.State, p.Version, "-", "-", "-", "-")
+			t.Add(p.Name, roles[!p.Member], strings.TrimSuffix(string(p.State)+": "+p.Why, ": "), p.Version, "-", "-", "-", "-")
 		}
 	}
 	return t

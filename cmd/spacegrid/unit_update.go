@@ -31,12 +31,27 @@ new worker, then replaces the workers a quarter at a time, and then restarts its
 by one. It rolls back if a new instance ends, does not become ready, or fails more calls
 than the old ones.
 
-The command waits for the outcome, however long that takes, and exits with status 1 after a
-rollback. If it is interrupted, the update goes on.`,
+The command says what the update waits for, and succeeds only when every instance runs the
+version. It exits with status 1 after a rollback, and if instances that the provisioner has
+not started run another program. If it is interrupted, the update goes on.`,
 		RunE: func(c *cobra.Command, args []string) error { return a.changeVersion(c.Context(), args[0], r) },
 	}
 	c.Flags().BoolVar(&r.MembersFirst, "members-first", false, "restart the members before any worker; a version that adds a method needs this")
 	return c
+}
+
+func (a *app) unitRestartCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "restart UNIT", Short: "Replace a unit's processes by new ones of the same version", Args: cobra.ExactArgs(1),
+		Long: `The unit's provisioner replaces its workers a quarter at a time, and then restarts its members
+one by one, also if the unit is not ready on them. It does not read its file again.
+
+The command says what the restart waits for. It exits with status 1 if a new process ends or
+does not become ready, or if the unit has instances that the provisioner has not started.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.changeVersion(c.Context(), args[0], autoscale.Request{Restart: true})
+		},
+	}
 }
 
 func (a *app) unitRollbackCommand() *cobra.Command {
@@ -69,6 +84,14 @@ func (a *app) changeVersion(ctx context.Context, unit string, r autoscale.Reques
 		return err
 	case u.State == autoscale.UpdateRefused:
 		return fmt.Errorf("nothing was changed: %s", u.Detail)
+	case u.State == autoscale.UpdateIncomplete:
+		return fmt.Errorf("the update is incomplete: %s; restart that with this version's program, and spacegrid unit status shows when it is done", u.Detail)
+	case u.State == autoscale.UpdateFailed && cancelled:
+		a.Notef("the restart was cancelled; unit %s runs version %s", unit, u.From)
+	case u.State == autoscale.UpdateFailed:
+		return fmt.Errorf("not every instance of unit %s was restarted: %s", unit, u.Detail)
+	case u.State == autoscale.UpdateDone && r.Restart:
+		a.Notef("unit %s has been restarted, and runs version %s", unit, u.To)
 	case u.State == autoscale.UpdateDone:
 		a.Notef("unit %s runs version %s: %s", unit, u.To, cli.Printable(u.Detail))
 	case cancelled:
@@ -92,6 +115,8 @@ func (a *app) sendRequest(ctx context.Context, g *grid.Grid, unit string, r auto
 		}
 	case err != nil:
 		return s.Update, err
+	case r.Restart && !s.CanRestart:
+		return s.Update, fmt.Errorf("nothing was changed: the provisioner of unit %q is of an earlier release, and cannot restart it (kill it, and a new spacegrid unit run adopts its processes)", unit)
 	}
 	if err = unitstore.PutRequest(ctx, g, unit, r); errors.Is(err, grid.ErrExists) {
 		err = &space.Error{Code: space.CodeExists, Detail: "another update or rollback is waiting for the provisioner", Hint: "try again in a few seconds"}
@@ -99,8 +124,8 @@ func (a *app) sendRequest(ctx context.Context, g *grid.Grid, unit string, r auto
 	return s.Update, err
 }
 
-// awaitUpdate follows the update of a request until it has ended and no process of a version that
-// was rolled back is left.
+// awaitUpdate follows the update of a request until it has ended and the processes have followed
+// its outcome. The provisioner limits each of its waits.
 func (a *app) awaitUpdate(ctx context.Context, g *grid.Grid, unit, request string) (seen autoscale.Update, _ error) {
 	sent, heard := time.Now(), time.Now()
 	var published time.Time
@@ -120,14 +145,27 @@ func (a *app) awaitUpdate(ctx context.Context, g *grid.Grid, unit, request strin
 		case u.Request != request && time.Since(sent) > unitstore.RequestLease+autoscale.Heartbeat:
 			return seen, fmt.Errorf("the provisioner has not taken the request within %v, and it has expired; spacegrid unit status shows why", unitstore.RequestLease)
 		case u.Request != request:
-		case u.State == autoscale.UpdateRunning:
-			if u != seen {
-				a.Notef("%s → %s: %s", u.From, u.To, cli.Printable(u.Detail))
-			}
+		case u.State == autoscale.UpdateRunning || u.Waits != "":
+			a.noteProgress(seen, u)
 			seen = u
-		case u.State != autoscale.UpdateRolledBack || !slices.ContainsFunc(s.Processes, func(p autoscale.Process) bool { return p.Version == u.To }):
+		// A provisioner of release 0.5 does not say that it waits for the processes of a rejected version.
+		case s.CanRestart || u.State != autoscale.UpdateRolledBack || !slices.ContainsFunc(s.Processes, func(p autoscale.Process) bool { return p.Version == u.To }):
 			return u, nil
 		}
 	}
 	return seen, fmt.Errorf("the update goes on, and spacegrid unit status shows it: %w", ctx.Err())
+}
+
+// noteProgress prints what has changed in an update.
+func (a *app) noteProgress(seen, u autoscale.Update) {
+	switch {
+	case u.Detail == seen.Detail:
+	case u.State == autoscale.UpdateRunning:
+		a.Notef("%s → %s: %s", u.From, u.To, cli.Printable(u.Detail))
+	case u.State == autoscale.UpdateRolledBack:
+		a.Notef("%s → %s: rolling back: %s", u.From, u.To, cli.Printable(u.Detail))
+	}
+	if u.Waits != "" && u.Waits != seen.Waits {
+		a.Notef("  waiting for %s", cli.Printable(u.Waits))
+	}
 }

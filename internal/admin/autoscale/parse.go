@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/yamlfile"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // MaxFileBytes is the size of the largest file that [Parse] accepts.
@@ -37,6 +38,8 @@ type File struct {
 	// ReadyWithin is how long a new worker has to become ready.
 	ReadyWithin time.Duration
 	Local       LocalMembers
+	// WorkerRules are granted to the user that the provisioner creates for the workers of its secured members.
+	WorkerRules access.Rules
 }
 
 // LocalMembers says how the provisioner starts members. It applies if Declaration.Members is set.
@@ -45,6 +48,7 @@ type LocalMembers struct {
 	PortBase int      // first of the first member's four ports
 	App      int      // port of the first member's own HTTP routes; 0: none
 	Args     []string // further flags for each member
+	Secure   bool     // they form a secured grid
 }
 
 // Parse reads a unit's file and fills in the defaults. An error names the line, and for an unknown
@@ -76,7 +80,9 @@ func Parse(text []byte) (File, error) {
 			"port_base": count(&f.Local.PortBase, 1, math.MaxUint16-MaxMembers*PortStep),
 			"app":       count(&f.Local.App, 1, math.MaxUint16-MaxMembers),
 			"args":      words(&f.Local.Args),
+			"secure":    boolean(&f.Local.Secure),
 		}),
+		"workers": mapping(fields{"rules": rules(&f.WorkerRules)}),
 	})(root, "")
 	switch {
 	case err != nil:
@@ -85,6 +91,8 @@ func Parse(text []byte) (File, error) {
 		return File{}, errors.New(`the key "unit" is missing: give the unit's name, as in unit: shop`)
 	case f.Instances.Max == 0:
 		return File{}, errors.New(`the key "instances" is missing: give its limits, as in instances: {min: 3, max: 20}`)
+	case f.WorkerRules != nil && f.Members.Max == 0:
+		return File{}, errors.New(`workers.rules needs the key "members": in a grid that you start yourself, add the workers' user with spacegrid user add, and give its login in "run"`)
 	case f.Members.Max > f.Instances.Max:
 		return File{}, fmt.Errorf("members.max is %d, above instances.max of %d: members count as instances", f.Members.Max, f.Instances.Max)
 	}
@@ -194,6 +202,31 @@ func count(to *int, low, high int) valueReader {
 	return func(n *yaml.Node, path string) error {
 		if n.Tag != "!!int" || n.Decode(to) != nil || *to < low || *to > high {
 			return errorAt(n, "%s must be a whole number from %d to %d, not %s", path, low, high, describe(n))
+		}
+		return nil
+	}
+}
+
+func boolean(to *bool) valueReader {
+	return func(n *yaml.Node, path string) error {
+		if n.Tag != "!!bool" || n.Decode(to) != nil {
+			return errorAt(n, "%s must be true or false, not %s", path, describe(n))
+		}
+		return nil
+	}
+}
+
+func rules(to *access.Rules) valueReader {
+	return func(n *yaml.Node, path string) (err error) {
+		var texts []string
+		if n.Kind != yaml.SequenceNode {
+			return errorAt(n, "%s must be a list of rules, such as [own:orders, read:prices], not %s", path, describe(n))
+		}
+		if err := words(&texts)(n, path); err != nil {
+			return err
+		}
+		if *to, err = access.ParseRules(texts...); err != nil {
+			return errorAt(n, "%s: %v", path, err)
 		}
 		return nil
 	}

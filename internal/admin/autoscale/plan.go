@@ -2,6 +2,7 @@ package autoscale
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -33,6 +34,21 @@ type Process struct {
 	State   State     `json:"state"`
 	Started time.Time `json:"started"`
 	Calls   Calls     `json:"-"` // since its start
+	// Why says what keeps it from being ready, if that is known.
+	Why string `json:"why,omitempty"`
+	// Restart marks a process that is to be replaced although it has the right version.
+	Restart bool `json:"restart,omitempty"`
+}
+
+// Runs reports whether the process has a version, and is not to be restarted.
+func (p Process) Runs(version string) bool { return p.Version == version && !p.Restart }
+
+// Role names the process, as in "member m1".
+func (p Process) Role() string {
+	if p.Member {
+		return "member " + p.Name
+	}
+	return "worker " + p.Name
 }
 
 // Goal is what the processes of a unit should become.
@@ -41,6 +57,8 @@ type Goal struct {
 	WorkerVersion string
 	MemberVersion string
 	Canary        string // if set, one more worker runs this version
+	// OnTrial says that MemberVersion has yet to prove itself: no member stops while one that has it is not ready.
+	OnTrial bool
 }
 
 // Actions are the next steps towards a [Goal].
@@ -54,7 +72,7 @@ type Actions struct {
 //
 // Workers of other versions are replaced a quarter at a time, and one stops only when its
 // replacement is ready. Members are replaced after the workers, one at a time, and only if
-// membersReady says that every member of the grid is ready.
+// membersReady says that every member of the grid serves its raft groups: see nextMember.
 func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 	var current, outdated, members []Process
 	canary, starting := false, 0
@@ -67,7 +85,7 @@ func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 			continue
 		case p.Version == goal.Canary && goal.Canary != "" && !canary:
 			canary = true
-		case p.Version == goal.WorkerVersion:
+		case p.Runs(goal.WorkerVersion):
 			current = append(current, p)
 		default:
 			outdated = append(outdated, p)
@@ -89,16 +107,66 @@ func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 	keep := min(max(goal.Workers-countReady(current), 0), countReady(outdated))
 	a.Stop = append(a.Stop, firstToStop(outdated, len(outdated)-keep)...)
 
-	unready := len(members) - countReady(members)
-	for _, m := range members {
-		// The only member that is not ready may stop too, or a broken version could not be rolled back.
-		mayStop := membersReady && unready == 0 && len(outdated) == 0 || unready == 1 && m.State == Starting
-		if m.Version != goal.MemberVersion && mayStop {
-			a.Stop = append(a.Stop, m.Name)
-			break
-		}
+	if name := nextMember(goal, members, membersReady && len(outdated) == 0); name != "" {
+		a.Stop = append(a.Stop, name)
 	}
 	return a
+}
+
+// nextMember returns the outdated member that may stop now, or "". A member whose unit is ready stops only if all are.
+// One whose unit is not ready goes first, and needs only healthy raft groups, since a restart may be what repairs it.
+func nextMember(goal Goal, members []Process, healthy bool) string {
+	unready := len(members) - countReady(members)
+	busy := slices.ContainsFunc(members, func(m Process) bool {
+		return m.State == Stopping || goal.OnTrial && m.State == Starting && m.Runs(goal.MemberVersion)
+	})
+	for _, m := range members {
+		switch {
+		case m.Runs(goal.MemberVersion):
+		case healthy && unready == 0:
+			return m.Name
+		// The only member that is not ready may always stop, or a broken version could not be rolled back.
+		case m.State == Starting && (unready == 1 || healthy && !busy):
+			return m.Name
+		}
+	}
+	return ""
+}
+
+// Awaited says what keeps processes from a goal, to follow the words "waiting for". It returns "" if nothing does.
+// unhealthy says why a member does not serve its raft groups, and is empty if all do.
+func Awaited(goal Goal, processes []Process, unhealthy string) string {
+	wanted := func(p Process) bool {
+		if p.Member {
+			return p.Runs(goal.MemberVersion)
+		}
+		return p.Runs(goal.WorkerVersion) || p.Version == goal.Canary
+	}
+	toBecomeReady := func(p Process) string {
+		if p.Why != "" {
+			return p.Role() + " to become ready (" + p.Why + ")"
+		}
+		return p.Role() + " to become ready"
+	}
+	if i := slices.IndexFunc(processes, func(p Process) bool { return !p.Member && p.State == Starting && wanted(p) }); i >= 0 {
+		return toBecomeReady(processes[i])
+	}
+	if goal.Canary != "" {
+		return fmt.Sprintf("%d calls or jobs on the new worker, or for %v", canaryCalls, canaryTime)
+	}
+	if i := slices.IndexFunc(processes, func(p Process) bool { return p.State == Stopping }); i >= 0 {
+		return processes[i].Role() + " to stop"
+	}
+	if i := slices.IndexFunc(processes, func(p Process) bool { return p.State == Starting && wanted(p) }); i >= 0 {
+		return toBecomeReady(processes[i])
+	}
+	if unhealthy != "" {
+		return "all members to serve their raft groups (" + unhealthy + ")"
+	}
+	if i := slices.IndexFunc(processes, func(p Process) bool { return !wanted(p) }); i >= 0 {
+		return processes[i].Role() + " to be replaced"
+	}
+	return ""
 }
 
 func countReady(processes []Process) (n int) {

@@ -1,6 +1,7 @@
 package autoscale
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -30,6 +31,10 @@ const (
 	UpdateDone       UpdateState = "done"
 	UpdateRolledBack UpdateState = "rolled-back"
 	UpdateRefused    UpdateState = "refused" // no process was touched
+	// UpdateIncomplete means that the provisioner's own processes have the version, but other instances do not. It
+	// becomes UpdateDone once they have.
+	UpdateIncomplete UpdateState = "incomplete"
+	UpdateFailed     UpdateState = "failed" // a restart that has not replaced every instance
 )
 
 // Update is the progress or the outcome of a change of version.
@@ -39,6 +44,9 @@ type Update struct {
 	From    string      `json:"from"`
 	To      string      `json:"to,omitempty"`
 	Detail  string      `json:"detail"`
+	// Waits says what the provisioner is waiting for. It may be set in any state but UpdateRefused: the processes take
+	// time to follow an outcome.
+	Waits string `json:"waits,omitempty"`
 }
 
 // phase is a step of a rollout. Its text is the Detail of a running update.
@@ -54,6 +62,12 @@ const (
 // [Goal] for [Plan]. To roll back, the caller returns to the goal that it had before.
 type Rollout struct {
 	Update
+	// Patience is how long the rollout may go without a further ready process or phase. Zero is no limit.
+	Patience time.Duration
+
+	restart    bool
+	progress   int // the most ready processes of the new version in this phase
+	progressAt time.Time
 
 	phases           []phase // the current one and those to come
 	canarySince      time.Time
@@ -61,16 +75,17 @@ type Rollout struct {
 	oldCalls, trials Calls            // of the old and the new version, while both were ready
 }
 
-// NewRollout begins to replace one version by another. A rollback has no canary.
+// NewRollout begins to replace one version by another. A rollback has no canary. Nor has a restart, for which
+// the caller sets Process.Restart, and passes one version twice.
 func NewRollout(r Request, from, to string) *Rollout {
 	phases := []phase{phaseCanary, phaseWorkers, phaseMembers}
 	switch {
-	case r.Rollback:
+	case r.Rollback, r.Restart:
 		phases = phases[1:]
 	case r.MembersFirst:
 		phases = []phase{phaseMembers, phaseCanary, phaseWorkers}
 	}
-	return &Rollout{Update: Update{Request: r.ID, State: UpdateRunning, From: from, To: to, Detail: string(phases[0])}, phases: phases}
+	return &Rollout{Update: Update{Request: r.ID, State: UpdateRunning, From: from, To: to, Detail: string(phases[0])}, phases: phases, restart: r.Restart}
 }
 
 // Goal returns the goal of the current phase, for a number of workers.
@@ -81,23 +96,29 @@ func (r *Rollout) Goal(workers int) Goal {
 		}
 		return r.To
 	}
-	g := Goal{Workers: workers, WorkerVersion: version(phaseWorkers), MemberVersion: version(phaseMembers)}
+	g := Goal{Workers: workers, WorkerVersion: version(phaseWorkers), MemberVersion: version(phaseMembers), OnTrial: true}
 	if r.phases[0] == phaseCanary {
 		g.Canary = r.To
 	}
 	return g
 }
 
-// Fail ends the rollout as rolled back.
-func (r *Rollout) Fail(cause string) { r.State, r.Detail = UpdateRolledBack, cause }
+// Fail ends the rollout as rolled back, or a restart as failed.
+func (r *Rollout) Fail(cause string) {
+	if r.State, r.Detail = UpdateRolledBack, cause; r.restart {
+		r.State = UpdateFailed
+	}
+}
 
 // Advance judges the new version by the processes' counts, and moves on when a phase is complete.
 // membersReady is as for [Plan]. Call it only while State is UpdateRunning.
 func (r *Rollout) Advance(processes []Process, membersReady bool, now time.Time) {
-	r.count(processes)
+	if !r.restart { // it has no old version to compare with
+		r.count(processes)
+	}
 	updated := func(member bool) bool {
 		return !slices.ContainsFunc(processes, func(p Process) bool {
-			return p.Member == member && (p.Version != r.To || p.State == Starting)
+			return p.Member == member && (!p.Runs(r.To) || p.State == Starting)
 		})
 	}
 	var complete bool
@@ -118,16 +139,35 @@ func (r *Rollout) Advance(processes []Process, membersReady bool, now time.Time)
 	case r.worse(complete):
 		r.Fail(fmt.Sprintf("%d of %d calls failed on the new version (%.1f%%), and %.1f%% on the old one",
 			r.trials.Failed, r.trials.Total, 100*r.trials.failedShare(), 100*r.oldCalls.failedShare()))
+	case !complete && r.stalled(processes, now):
+		r.Fail(fmt.Sprintf("it has waited in vain for %v for %s", r.Patience, cmp.Or(r.Waits, "the next process")))
 	case !complete:
+	case len(r.phases) == 1 && r.restart:
+		r.State, r.Detail = UpdateDone, "every process has been replaced"
 	case len(r.phases) == 1:
 		r.State, r.Detail = UpdateDone, fmt.Sprintf("%d of %d calls failed on the new version meanwhile", r.trials.Failed, r.trials.Total)
 	default:
 		r.phases = r.phases[1:]
-		r.Detail = string(r.phases[0])
+		r.Detail, r.progressAt = string(r.phases[0]), time.Time{}
 		if r.phases[0] == phaseCanary { // the calls of members say nothing about a worker
 			r.oldCalls, r.trials = Calls{}, Calls{}
 		}
 	}
+}
+
+// stalled reports whether Patience has passed since the phase began, or since the new version last had more ready
+// processes than before.
+func (r *Rollout) stalled(processes []Process, now time.Time) bool {
+	ready := 0
+	for _, p := range processes {
+		if p.Runs(r.To) && p.State == Ready {
+			ready++
+		}
+	}
+	if r.progressAt.IsZero() || ready > r.progress {
+		r.progress, r.progressAt = ready, now
+	}
+	return r.Patience > 0 && now.Sub(r.progressAt) >= r.Patience
 }
 
 // count adds the calls since the last time. Those of the old version count only while the new one

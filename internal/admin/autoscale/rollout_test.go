@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -69,7 +70,7 @@ func (f *fleet) step(goal Goal) {
 		case p.State == Starting:
 			p.State = Ready
 		case p.Member:
-			p.Version, p.State, p.Calls = goal.MemberVersion, Starting, Calls{}
+			p.Version, p.State, p.Calls, p.Restart = goal.MemberVersion, Starting, Calls{}, false
 		default:
 			continue
 		}
@@ -167,6 +168,73 @@ func TestPlanChoosesWhatToStop(t *testing.T) {
 	}
 	if got := Plan(Goal{Workers: 2, WorkerVersion: "v", MemberVersion: "v"}, processes, false); !slices.Equal(got.Stop, []string{"unready", "youngest"}) || got.Start != nil {
 		t.Errorf("%+v", got)
+	}
+}
+
+// Members whose unit is not ready are restarted first, one at a time, and only while the raft groups are healthy.
+func TestPlanRestartsUnreadyMembers(t *testing.T) {
+	states := map[byte]State{'r': Ready, 'u': Starting, 's': Stopping}
+	for _, c := range []struct {
+		members          string // a state for each; capitals have the new version
+		healthy, onTrial bool
+		stop, awaited    string
+	}{
+		{"uuu", true, true, "m1", "member m1 to be replaced"},
+		{"uuu", false, true, "", "all members to serve their raft groups (m2 is ill)"},
+		{"suu", true, true, "", "member m1 to stop"},
+		{"Uuu", true, true, "", "member m1 to become ready (it loads)"},
+		{"Rru", true, true, "m3", "member m2 to be replaced"},
+		{"uUU", true, false, "m1", "member m2 to become ready (it loads)"},
+		{"uRR", false, false, "m1", "all members to serve their raft groups (m2 is ill)"},
+		{"rUR", true, false, "", "member m2 to become ready (it loads)"},
+		{"RRR", true, true, "", ""},
+	} {
+		var processes []Process
+		for i, letter := range []byte(c.members) {
+			p := Process{Name: fmt.Sprint("m", i+1), Member: true, Version: "old", State: states[letter|' '], Why: "it loads"}
+			if letter < 'a' {
+				p.Version = "new"
+			}
+			processes = append(processes, p)
+		}
+		goal := Goal{WorkerVersion: "new", MemberVersion: "new", OnTrial: c.onTrial}
+		stop, awaited := Plan(goal, processes, c.healthy).Stop, Awaited(goal, processes, map[bool]string{false: "m2 is ill"}[c.healthy])
+		if strings.Join(stop, " ") != c.stop || awaited != c.awaited {
+			t.Errorf("%+v: stops %v, and waits for %q", c, stop, awaited)
+		}
+	}
+}
+
+// A restart replaces every process, and capacity never falls.
+func TestRestartReplacesEveryProcess(t *testing.T) {
+	for seed := range uint64(20) {
+		f := newFleet(t, seed)
+		for i := range f.processes {
+			f.processes[i].Restart = true
+		}
+		r := NewRollout(Request{Restart: true}, "old", "old")
+		for r.Advance(f.processes, true, at(f.second)); r.State == UpdateRunning && f.second < 1000; r.Advance(f.processes, true, at(f.second)) {
+			f.step(r.Goal(f.want))
+		}
+		if fresh := f.count(func(p Process) bool { return p.Runs("old") }); r.State != UpdateDone || fresh != 3+f.want || fresh != len(f.processes) {
+			t.Errorf("seed %d: %+v with %+v", seed, r.Update, f.processes)
+		}
+	}
+}
+
+// A rollout that makes no progress for its patience is rolled back, and says what it has waited for.
+func TestRolloutGivesUp(t *testing.T) {
+	members := []Process{{Name: "m1", Member: true, Version: "old", State: Ready}, {Name: "m2", Member: true, Version: "old", State: Ready}}
+	r := NewRollout(Request{MembersFirst: true}, "old", "new")
+	r.Patience, r.Waits = time.Minute, "m3"
+	r.Advance(members, false, at(0))
+	members[0].Version = "new"
+	r.Advance(members, false, at(50))
+	if r.Advance(members, false, at(109)); r.State != UpdateRunning {
+		t.Fatalf("too early: %+v", r.Update)
+	}
+	if r.Advance(members, false, at(110)); r.State != UpdateRolledBack || !strings.HasSuffix(r.Detail, "for m3") {
+		t.Errorf("%+v", r.Update)
 	}
 }
 

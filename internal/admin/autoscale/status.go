@@ -23,6 +23,7 @@ const (
 	AlarmFailing     = "unit-failing"
 	AlarmIneffective = "scaling-ineffective"
 	AlarmNoSignal    = "unit-no-signal"
+	AlarmOutdated    = "unit-outdated"
 	AlarmAway        = "provisioner-away"
 )
 
@@ -39,6 +40,8 @@ type Status struct {
 	Decisions []Decision `json:"decisions"` // the last MaxDecisions, oldest first
 	Alarms    []Alarm    `json:"alarms"`
 	Update    Update     `json:"update,omitzero"` // the last one
+	// CanRestart says that the provisioner knows Request.Restart. One of release 0.5 would take that for an update.
+	CanRestart bool `json:"can_restart,omitempty"`
 }
 
 // Alarm is a fault that a provisioner has found.
@@ -59,6 +62,7 @@ type Request struct {
 	ID           string `json:"id"`
 	Rollback     bool   `json:"rollback,omitempty"`
 	MembersFirst bool   `json:"members_first,omitempty"`
+	Restart      bool   `json:"restart,omitempty"` // replace the processes, but keep the version
 }
 
 // Point is the load of a unit at one time, for plots.

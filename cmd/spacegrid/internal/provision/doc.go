@@ -14,5 +14,6 @@
 //	state.json       the current and the previous version, and the members that have joined
 //	versions/HASH/   a copy of the program, and its arguments
 //	processes/NAME   a record of each process, which that process keeps locked
+//	worker.token     the login of the workers, if the members are secured
 //	logs/NAME.log    its output
 package provision

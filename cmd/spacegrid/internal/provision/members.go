@@ -15,6 +15,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
@@ -115,6 +116,7 @@ func (p *provisioner) prepareMembers(ctx context.Context) error {
 		}
 		p.introduce(m)
 	}
+	p.prepareSecurity()
 	return p.dir.save(p.saved)
 }
 
@@ -128,7 +130,7 @@ func (p *provisioner) introduce(m *memberSlot) {
 }
 
 // restartMembers starts the members that are not running. Its error is that of failed.
-func (p *provisioner) restartMembers(now time.Time) error {
+func (p *provisioner) restartMembers(ctx context.Context, now time.Time) error {
 	allReady := true
 	for _, m := range p.members.slots {
 		x := p.find(m.name())
@@ -152,8 +154,12 @@ func (p *provisioner) restartMembers(now time.Time) error {
 		if p.file.Local.App != 0 {
 			args = append(args, "--app", loopback(p.file.Local.App+m.number-1))
 		}
+		joinArgs, env, mayStart := p.admission(ctx, m)
+		if !mayStart {
+			continue
+		}
 		info := autoscale.Process{Name: m.name(), Member: true, Version: p.goal().MemberVersion}
-		if err := p.start(info, append(args, p.file.Local.Args...), now); err != nil {
+		if err := p.start(info, slices.Concat(args, joinArgs, p.memberArgs()), env, now); err != nil {
 			return err
 		}
 	}
@@ -161,26 +167,52 @@ func (p *provisioner) restartMembers(now time.Time) error {
 	return nil
 }
 
-// membersReady reports whether every member of the grid serves all its groups, so that one may
-// restart. It asks them only while a member has to.
-func (p *provisioner) membersReady(ctx context.Context) bool {
-	outdated := func(x *process) bool { return x.Member && x.Version != p.goal().MemberVersion }
-	if !p.managesMembers() || p.rollout == nil && !slices.ContainsFunc(p.processes, outdated) {
-		return true
+// memberHealth is what the members say of themselves.
+type memberHealth struct {
+	// unhealthy says why a member does not serve all its raft groups, so that none may restart. Units do not count.
+	unhealthy string
+	deploying []string // the members that have not deployed the unit yet
+}
+
+// checkMembers asks every member of the grid, but only while an update needs to know. It also notes what its own
+// members' deployments are doing, since the list of instances does not have them yet.
+func (p *provisioner) checkMembers(ctx context.Context) (h memberHealth) {
+	outdated := func(x *process) bool { return x.Member && !x.Runs(p.goal().MemberVersion) }
+	if u := p.status.Update; p.rollout == nil && u.Waits == "" && u.State != autoscale.UpdateIncomplete && !slices.ContainsFunc(p.processes, outdated) {
+		return h
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	for _, m := range p.grid.Members() {
 		var sample struct {
-			Ready    bool `json:"ready"`
-			Stopping bool `json:"stopping"`
+			Ready     bool                   `json:"ready"`
+			Deploying bool                   `json:"deploying"`
+			Stopping  bool                   `json:"stopping"`
+			Unready   []overview.UnreadyUnit `json:"unready"`
 		}
-		b, err := p.grid.Inspect(ctx, m.ID, "sample")
-		if err != nil || json.Unmarshal(b, &sample) != nil || !sample.Ready || sample.Stopping {
-			return false
+		name, problem := string(m.ID), ""
+		switch b, err := p.grid.Inspect(ctx, m.ID, "sample"); {
+		case err != nil || json.Unmarshal(b, &sample) != nil:
+			problem = name + " does not answer"
+		case sample.Stopping:
+			problem = name + " is stopping"
+		case !sample.Ready && !sample.Deploying:
+			problem = name + " has not caught up, or knows no leader"
+		}
+		if p.managesMembers() {
+			h.unhealthy = cmp.Or(h.unhealthy, problem)
+		}
+		for _, u := range sample.Unready {
+			if !u.Deploying || u.Unit != p.file.Unit {
+				continue
+			}
+			h.deploying = append(h.deploying, name)
+			if x := p.find(name); x != nil {
+				x.Why = u.Why
+			}
 		}
 	}
-	return true
+	return h
 }
 
 // scaleMembers adds a member, or tells one to leave, if the load calls for it and the cluster is settled.

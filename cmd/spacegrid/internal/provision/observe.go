@@ -71,11 +71,15 @@ func (p *provisioner) connect(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	if p.grid == nil {
-		addrs := p.config.Addrs
-		if p.managesMembers() {
-			addrs = p.memberAddrs(peerPort)
+		switch {
+		case p.security.on:
+			p.grid, err = grid.DialWith(ctx, p.adminDialer(), p.memberAddrs(peerPort)...)
+		case p.managesMembers():
+			p.grid, err = p.config.Dial(ctx, p.memberAddrs(peerPort))
+		default:
+			p.grid, err = p.config.Dial(ctx, p.config.Addrs)
 		}
-		if p.grid, err = p.config.Dial(ctx, addrs); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -148,9 +152,13 @@ func (p *provisioner) takeOver(ctx context.Context) {
 	}
 	p.status.Decisions, p.status.Update, p.status.Want, p.scaler = stored.Decisions, stored.Update, stored.Want, nil
 	if u := &p.status.Update; u.State == autoscale.UpdateRunning {
-		u.State, u.Detail = autoscale.UpdateRolledBack, "its provisioner ended before the update did"
-		p.sayf("rolling back the update to %s: %s", u.To, u.Detail)
+		if u.State, u.Detail, u.Waits = autoscale.UpdateRolledBack, "its provisioner ended before the update did", waitsForCheck; u.From == u.To {
+			u.State = autoscale.UpdateFailed
+		} else {
+			p.sayf("rolling back the update to %s: %s", u.To, u.Detail)
+		}
 	}
+	p.outcomeAt = time.Now()
 	if stored.Stopped { // this run may have begun with another version
 		p.status.Update = autoscale.Update{}
 	}
@@ -170,6 +178,7 @@ func (p *provisioner) resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	s := &p.status
+	s.Update.Waits = ""
 	s.At, s.Stopped, s.Want, s.Processes, s.Alarms = time.Now(), true, 0, []autoscale.Process{}, []autoscale.Alarm{}
 	p.warn("publish the status", unitstore.PutStatus(ctx, p.grid, s))
 	p.warn("release the claim", unitstore.Release(ctx, p.grid, s.Unit, p.claim.claim.Token))

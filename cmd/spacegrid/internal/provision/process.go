@@ -41,12 +41,8 @@ type process struct {
 	killAt    time.Time     // set when it is told to stop
 }
 
-// startProcess starts a version with further arguments, in the directory workDir.
-func startProcess(d stateDir, workDir string, info autoscale.Process, args []string) (_ *process, err error) {
-	words, err := d.command(info.Version)
-	if err != nil {
-		return nil, err
-	}
+// startProcess runs a command line in the directory workDir, with further environment variables.
+func startProcess(d stateDir, workDir string, info autoscale.Process, words, env []string) (_ *process, err error) {
 	log, err := os.OpenFile(d.logPath(info.Name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err
@@ -75,12 +71,13 @@ func startProcess(d stateDir, workDir string, info autoscale.Process, args []str
 	if err := lines.Encode(p.Process); err != nil {
 		return nil, err
 	}
-	cmd := exec.Command(words[0], append(words[1:], args...)...) //nolint:gosec,noctx // the operator's program, which must outlive this one
+	cmd := exec.Command(words[0], words[1:]...) //nolint:gosec,noctx // the operator's program, which must outlive this one
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles, cmd.SysProcAttr = workDir, log, log, []*os.File{record}, detached()
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return slices.Contains(operatorVariables, name)
 	}), versionVariable+"="+info.Version)
+	cmd.Env = append(cmd.Env, env...)
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -164,11 +161,4 @@ func (p *process) lastWords(d stateDir) string {
 		}
 	}
 	return lines[len(lines)-1]
-}
-
-func (p *process) role() string {
-	if p.Member {
-		return "member " + p.Name
-	}
-	return "worker " + p.Name
 }

@@ -72,7 +72,7 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	p := &provisioner{config: c, file: file, base: base, dir: stateDir(state), declaration: file.Declaration}
-	p.status.Unit, p.status.PID = file.Unit, os.Getpid()
+	p.status.Unit, p.status.PID, p.status.CanRestart = file.Unit, os.Getpid(), true
 	p.status.Host, _ = os.Hostname() // it only labels the status
 
 	lock, err := p.dir.create()
@@ -111,6 +111,7 @@ type provisioner struct {
 	everReady bool // an instance has been ready, so the program works and may have users
 	workers   autoscale.Backoff
 	members   memberSet
+	security  gridSecurity
 
 	grid        *grid.Grid // nil until a member has answered
 	applied     bool       // the file's declaration has been stored
@@ -124,6 +125,9 @@ type provisioner struct {
 	rollout        *autoscale.Rollout // nil unless an update is running
 	newReadyWithin time.Duration      // File.ReadyWithin for the version of the rollout
 	rollingBack    bool               // the rollout is that of unit rollback
+	outcomeAt      time.Time          // when the last update got its outcome, or was taken over
+	restartRequest string             // the ID of the last request for a restart
+	hashed         programHash        // the last one that runsVersion has needed
 
 	status    autoscale.Status
 	published publication
@@ -182,7 +186,7 @@ func (p *provisioner) step(ctx context.Context) error {
 	}
 	p.finishRollout() // a member that has failed in an update must restart with the old version
 	// Members restart without a claim or a signal, because neither exists without them.
-	if err := p.restartMembers(time.Now()); err != nil {
+	if err := p.restartMembers(ctx, time.Now()); err != nil {
 		return err
 	}
 	if err := p.observe(ctx); err != nil {
@@ -194,7 +198,7 @@ func (p *provisioner) step(ctx context.Context) error {
 		return err
 	}
 	mayScale := p.claim.held(now) && p.signal != nil && (p.everReady || !p.managesMembers())
-	membersReady := false
+	health := memberHealth{unhealthy: "the load is unknown"}
 	if !mayScale && p.scaler != nil {
 		*p.scaler, _ = autoscale.Decide(p.declaration, *p.scaler, nil, now)
 	}
@@ -202,21 +206,24 @@ func (p *provisioner) step(ctx context.Context) error {
 		p.takeRequest(ctx)
 		p.decide(now)
 		p.scaleMembers(ctx, now)
-		membersReady = p.membersReady(ctx)
+		health = p.checkMembers(ctx)
 		if p.rollout != nil {
-			p.rollout.Advance(p.snapshot(), membersReady, now)
+			p.rollout.Advance(p.snapshot(), health.unhealthy == "", now)
 		}
 	}
-	p.finishRollout()
+	if r := p.rollout; r != nil && r.State != autoscale.UpdateRunning {
+		p.finishRollout()
+	}
 	// The requests above may have outlasted the claim.
-	err := p.act(ctx, mayScale && p.claim.held(time.Now()), membersReady, now)
+	err := p.act(ctx, mayScale && p.claim.held(time.Now()), health.unhealthy == "", now)
+	p.followUpdate(ctx, mayScale, health, now)
 	p.publish(ctx, now)
 	return err
 }
 
 func (p *provisioner) interval() time.Duration {
 	busy := func(x *process) bool { return x.State != autoscale.Ready }
-	if p.rollout != nil || p.workers.Failures+p.members.backoff.Failures > 0 || slices.ContainsFunc(p.processes, busy) {
+	if p.rollout != nil || p.status.Update.Waits != "" || p.workers.Failures+p.members.backoff.Failures > 0 || slices.ContainsFunc(p.processes, busy) {
 		return busyInterval
 	}
 	return calmInterval

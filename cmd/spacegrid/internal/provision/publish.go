@@ -70,6 +70,9 @@ func (p *provisioner) findAlarms(now time.Time) []autoscale.Alarm {
 			raise(autoscale.AlarmFailing, "member %s has not been ready with unit %s for over %v; its log is %s", m.name(), p.file.Unit, p.file.ReadyWithin, p.dir.logPath(m.name()))
 		}
 	}
+	if u := p.status.Update; u.State == autoscale.UpdateIncomplete && u.Waits == "" {
+		raise(autoscale.AlarmOutdated, "%s", u.Detail)
+	}
 	if p.scaler != nil && p.scaler.Ineffective != "" {
 		raise(autoscale.AlarmIneffective, "%s", p.scaler.Ineffective)
 	}

@@ -3,6 +3,7 @@
 package provision_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"flag"
@@ -33,9 +34,10 @@ import (
 const patience = 3 * time.Minute
 
 var (
-	long = flag.Bool("provision.long", false, "also run the tests that take a minute")
-	bin  string // the directory with the program app
-	work = processingunit.Service[int64, string]{Unit: "app", Name: "work"}
+	long         = flag.Bool("provision.long", false, "also run the tests that take a minute")
+	commandLimit = flag.Duration("provision.limit", 2*patience, "how long one command may take")
+	bin          string // the directory with the program app
+	work         = processingunit.Service[int64, string]{Unit: "app", Name: "work"}
 )
 
 func TestMain(m *testing.M) {
@@ -57,7 +59,8 @@ type rig struct {
 	*testing.T
 	dir      string
 	portBase int
-	members  string // the file's line about members
+	members  string   // the file's line about members
+	env      []string // further variables for commands
 }
 
 // Rigs take consecutive blocks of ports, since a block that is free now may be one that a parallel test is about to
@@ -127,15 +130,20 @@ func (r *rig) addr() string { return fmt.Sprint("127.0.0.1:", r.portBase+2) }
 func (r *rig) command(line string) *exec.Cmd {
 	c := exec.Command(binarytest.Path(r), strings.Fields(line)...)
 	c.Dir, c.Env = r.dir, append(os.Environ(), "SPACEGRID_ADDR="+r.addr())
+	c.Env = append(c.Env, r.env...)
 	return c
 }
 
 // expect runs a command line, and checks its exit status and that its output has a text.
 func (r *rig) expect(line string, status int, text string) {
 	r.Helper()
+	var out bytes.Buffer
 	c := r.command(line)
-	if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != status || !strings.Contains(string(out), text) {
-		r.Fatalf("%s: %v, want status %d and %q:\n%s", line, c.ProcessState, status, text, out)
+	c.Stdout, c.Stderr = &out, &out
+	r.must(c.Start())
+	defer time.AfterFunc(*commandLimit, func() { c.Process.Kill() }).Stop()
+	if c.Wait(); c.ProcessState.ExitCode() != status || !strings.Contains(out.String(), text) {
+		r.Fatalf("%s: %v, want status %d and %q:\n%s", line, c.ProcessState, status, text, &out)
 	}
 }
 

@@ -32,6 +32,8 @@ type savedState struct {
 	Rejected string `json:"rejected,omitempty"` // the version that was last rolled back
 	Claim    string `json:"claim,omitempty"`    // the token of the last claim on the unit
 	Joined   []int  `json:"joined,omitempty"`   // the members that have been seen in the cluster
+
+	Schedules *scheduleNote `json:"schedules,omitempty"` // from the start of an update until its processes have settled
 }
 
 func (d stateDir) path(parts ...string) string {

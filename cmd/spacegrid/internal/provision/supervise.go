@@ -62,7 +62,7 @@ func (p *provisioner) reap(now time.Time) (err error) {
 // returns an error if the program has never worked, because then the operator is still watching.
 func (p *provisioner) failed(x *process, what string, now time.Time) error {
 	// A log may hold users' data, so its text goes to the terminal and only its path to the grid.
-	cause := fmt.Sprintf("%s %s; its log is %s", x.role(), what, p.dir.logPath(x.Name))
+	cause := fmt.Sprintf("%s %s; its log is %s", x.Role(), what, p.dir.logPath(x.Name))
 	told := cause
 	if words := x.lastWords(p.dir); words != "" {
 		told = fmt.Sprintf("%s, and ends with: %.300s", cause, words)
@@ -72,7 +72,7 @@ func (p *provisioner) failed(x *process, what string, now time.Time) error {
 	}
 	p.sayf("%s", told)
 	switch {
-	case p.rollout != nil && x.Version == p.rollout.To:
+	case p.rollout != nil && x.Runs(p.rollout.To):
 		p.rollout.Fail(cause)
 	case x.Member:
 		p.members.backoff.Fail(cause, now)
@@ -119,7 +119,8 @@ func (p *provisioner) isAbandoned(in dispatch.Instance) bool {
 
 func (p *process) update(in dispatch.Instance, listed bool, now time.Time) {
 	ready := listed && in.State == dispatch.Ready
-	if listed {
+	if p.Why = ""; listed {
+		p.Why = in.Why
 		p.grace, p.Calls = in.Grace, autoscale.Calls{}
 		for _, c := range []dispatch.Counts{in.Calls, in.Jobs, in.Methods} {
 			failed := c.Failed + c.Panicked + c.TimedOut
@@ -147,7 +148,7 @@ func (p *process) update(in dispatch.Instance, listed bool, now time.Time) {
 // A slow member is never stopped for that alone: it may be loading its data.
 func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err error) {
 	for _, x := range p.processes {
-		limit, onTrial := p.file.ReadyWithin, p.rollout != nil && x.Version == p.rollout.To
+		limit, onTrial := p.file.ReadyWithin, p.rollout != nil && x.Runs(p.rollout.To)
 		if onTrial {
 			limit = p.newReadyWithin
 		}
@@ -157,7 +158,7 @@ func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err 
 		switch {
 		case x.State == autoscale.Stopping:
 			if now.After(x.killAt) {
-				p.sayf("%s has not stopped in time: killing it", x.role())
+				p.sayf("%s has not stopped in time: killing it", x.Role())
 				signalGroup(x.PID, syscall.SIGKILL)
 				x.killAt = now.Add(workerStopMargin)
 			}
@@ -169,10 +170,17 @@ func (p *provisioner) enforceDeadlines(ctx context.Context, now time.Time) (err 
 			p.stop(ctx, x, now)
 			err = cmp.Or(err, p.failed(x, fmt.Sprintf("was not ready with unit %s within %v (ready_within)", p.file.Unit, limit), now))
 		case onTrial:
-			err = cmp.Or(err, p.failed(x, fmt.Sprintf("was not ready within %v", limit), now))
+			err = cmp.Or(err, p.failed(x, fmt.Sprintf("was not ready within %v", limit)+inBrackets(x.Why), now))
 		}
 	}
 	return err
+}
+
+func inBrackets(text string) string {
+	if text == "" {
+		return ""
+	}
+	return " (" + text + ")"
 }
 
 // stop tells a process to finish its work and end.
@@ -212,10 +220,10 @@ func (p *provisioner) stopAll(ctx context.Context, members bool) {
 			case ended || x.PID == 0:
 				return true
 			case late > workerStopMargin:
-				p.sayf("warning: %s (PID %d) does not end although it was killed", x.role(), x.PID)
+				p.sayf("warning: %s (PID %d) does not end although it was killed", x.Role(), x.PID)
 				return true
 			case late > 0:
-				p.sayOncef("kill "+x.Name, "%s has not stopped in time: killing it", x.role())
+				p.sayOncef("kill "+x.Name, "%s has not stopped in time: killing it", x.Role())
 				signalGroup(x.PID, syscall.SIGKILL)
 			}
 			return false

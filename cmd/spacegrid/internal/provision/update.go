@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // chooseVersion sets the current version at the start. That is the program in the file, unless
@@ -45,7 +47,7 @@ func (p *provisioner) saveVersions() error {
 	return p.dir.pruneVersions(keep...)
 }
 
-// takeRequest begins an update or a rollback if one was requested.
+// takeRequest begins an update, a rollback or a restart if one was requested.
 func (p *provisioner) takeRequest(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
@@ -54,7 +56,7 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 		return // there is none, or the next step reads it
 	}
 	if p.rollout != nil {
-		// A rollback cancels the running update, and a newer update replaces it.
+		// A rollback cancels the running update, and a newer update or a restart replaces it.
 		p.rollout.Fail("it was cancelled by a later command")
 		if r.Rollback {
 			p.rollout.Request = r.ID
@@ -65,21 +67,45 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 	}
 	version, err := p.requestedVersion(r)
 	u := autoscale.Update{Request: r.ID, From: p.saved.Current, To: version}
+	if err == nil && r.MembersFirst && version != u.From {
+		err = p.checkMembersFirst(version)
+	}
 	switch {
 	case err != nil:
 		u.State, u.Detail = autoscale.UpdateRefused, err.Error()
-	case version == u.From:
-		u.State, u.Detail = autoscale.UpdateDone, "the program and its arguments have not changed"
+		p.status.Update = u
+		p.sayf("update %s: %s", u.State, u.Detail)
+	case version == u.From && !r.Restart:
+		u.State, u.Detail, u.Waits = autoscale.UpdateDone, "the program and its arguments have not changed", waitsForCheck
+		p.status.Update, p.outcomeAt = u, time.Now()
 	default:
+		for _, x := range p.processes {
+			x.Restart = r.Restart
+		}
+		if r.Restart {
+			p.restartRequest = r.ID
+		} else {
+			p.noteSchedules(ctx, r.Rollback)
+		}
 		p.rollout, p.rollingBack = autoscale.NewRollout(r, u.From, version), r.Rollback
-		return
+		p.rollout.Patience = stepLimit(p.newReadyWithin)
 	}
-	p.status.Update = u
-	p.sayf("update %s: %s", u.State, u.Detail)
+}
+
+// checkMembersFirst refuses to start workers of a version that members lack which this provisioner cannot restart.
+func (p *provisioner) checkMembersFirst(version string) error {
+	names := p.instances(func(in dispatch.Instance) bool { return !in.Worker && !p.owns(in) && !p.runsVersion(in, version) })
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the members must come first, but this provisioner has not started %s: restart that with the new program, and update again", enumerate(names))
 }
 
 func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
 	p.newReadyWithin = p.file.ReadyWithin
+	if r.Restart {
+		return p.saved.Current, nil
+	}
 	if r.Rollback {
 		if p.saved.Previous == "" {
 			return "", errors.New("there is no previous version")
@@ -95,6 +121,7 @@ func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
 		return "", fmt.Errorf("%s now declares unit %s", p.config.Path, file.Unit)
 	}
 	p.newReadyWithin = file.ReadyWithin
+	p.security.addRules(file.WorkerRules)
 	return p.dir.addVersion(p.base, file.Run)
 }
 
@@ -105,13 +132,18 @@ func (p *provisioner) finishRollout() {
 	if r == nil {
 		return
 	}
-	if p.status.Update != r.Update {
-		p.status.Update = r.Update
-		p.sayf("update %s → %s %s: %s", r.From, r.To, r.State, r.Detail)
+	if r.State == autoscale.UpdateRunning {
+		p.setUpdate(r.Update)
+		return
+	}
+	// followUpdate checks the outcome before it is published.
+	r.Waits, p.outcomeAt = waitsForCheck, time.Now()
+	p.setUpdate(r.Update)
+	for _, x := range p.processes {
+		x.Restart = false
 	}
 	switch {
-	case r.State == autoscale.UpdateRunning:
-		return
+	case r.From == r.To: // a restart
 	case r.State != autoscale.UpdateDone:
 		s.Rejected = r.To
 	case p.rollingBack:

@@ -88,7 +88,7 @@ func (p *provisioner) act(ctx context.Context, mayScale, membersReady bool, now 
 	starting := slices.ContainsFunc(p.processes, func(x *process) bool { return !x.Member && x.State == autoscale.Starting })
 	p.workers.Observe(!starting && len(plan.Start) == 0, now)
 	for _, version := range plan.Start {
-		if !p.workers.Allows(now) {
+		if !p.workers.Allows(now) || !p.declareWorkerUser(ctx) {
 			break
 		}
 		if err := p.startWorker(version, now); err != nil {
@@ -109,13 +109,17 @@ func (p *provisioner) startWorker(version string, now time.Time) error {
 	}
 	p.warn("remove old logs", p.dir.pruneLogs(func(name string) bool { return p.isWorkerName(name) && p.find(name) == nil }))
 	name := fmt.Sprintf("%s%s%08x", p.file.Unit, workerInfix, rand.Uint32())
-	return p.start(autoscale.Process{Name: name, Version: version}, []string{"--worker", "--name", name, "--addr", strings.Join(addrs, ",")}, now)
+	return p.start(autoscale.Process{Name: name, Version: version}, []string{"--worker", "--name", name, "--addr", strings.Join(addrs, ",")}, nil, now)
 }
 
 // start starts a process. Its error is that of failed.
-func (p *provisioner) start(info autoscale.Process, args []string, now time.Time) error {
+func (p *provisioner) start(info autoscale.Process, args, env []string, now time.Time) error {
 	info.State, info.Started = autoscale.Starting, now
-	x, err := startProcess(p.dir, p.base, info, args)
+	var x *process
+	words, err := p.dir.command(info.Version)
+	if err == nil {
+		x, err = startProcess(p.dir, p.base, info, append(p.withLogin(words, info.Member), args...), env)
+	}
 	if err != nil {
 		return p.failed(&process{Process: info}, fmt.Sprintf("could not be started (%v)", err), now)
 	}

@@ -141,6 +141,8 @@ var troubles = map[string]func(*testing.T) trouble{
 	"collisions-dropped":  collisionsDropped,
 	"writes-held":         writesHeld,
 	"unit-failing":        unitFailing,
+	"unit-unready":        unitUnready,
+	"unit-outdated":       unitOutdated,
 	"scaling-ineffective": scalingIneffective,
 	"unit-no-signal":      unitNoSignal,
 	"provisioner-away":    provisionerAway,

@@ -37,6 +37,37 @@ func unitFailing(t *testing.T) trouble {
 	return trouble{s, "unit app", func() { s.run("spacegrid unit scale app --min 0") }}
 }
 
+func (s *stage) buildApp() {
+	s.must(exec.Command("go", "build", "-o", s.Folder(), "../../../../cmd/spacegrid/internal/provision/testdata/app").Run())
+}
+
+func unitUnready(t *testing.T) trouble {
+	s := start(t, 1)
+	s.buildApp()
+	s.provision("provisioner", "run: [./app, --fault, stuck]\ninstances: {min: 1}")
+	stuck := filepath.Join(s.Folder(), "stuck")
+	s.must(os.WriteFile(stuck, nil, 0o600))
+	time.Sleep(10 * time.Second) // as long as an instance may be unready
+	return trouble{s, "unit app", func() {
+		s.must(os.Remove(stuck))
+		s.run("spacegrid unit restart app")
+	}}
+}
+
+// unitOutdated has a worker of another program, which the provisioner has not started.
+func unitOutdated(t *testing.T) trouble {
+	s := start(t, 1)
+	s.buildApp()
+	other := filepath.Join(s.Folder(), "other")
+	s.run("cp " + filepath.Join(s.Folder(), "app") + " " + other + " && echo >> " + other)
+	worker := s.beside("worker", other, "--worker", "--addr", s.Member(0).Addr())
+	s.provision("provisioner", "run: [./app]\ninstances: {min: 2}")
+	s.await(goneWithin, func() error {
+		return errorOf(s.shell("spacegrid unit update app --addr " + s.Member(0).Addr() + " 2>&1 | grep incomplete"))
+	})
+	return trouble{s, "unit app", func() { worker.Stop() }}
+}
+
 func provisionerAway(t *testing.T) trouble {
 	s := start(t, 1)
 	s.provision("first", idleUnit).Kill()
@@ -58,7 +89,7 @@ func unitNoSignal(t *testing.T) trouble {
 // scalingIneffective has all calls share a dependency that serves 40 a second.
 func scalingIneffective(t *testing.T) trouble {
 	s := start(t, 1)
-	s.must(exec.Command("go", "build", "-o", s.Folder(), "../../../../cmd/spacegrid/internal/provision/testdata/app").Run())
+	s.buildApp()
 	s.provision("provisioner", "run: [./app]\ninstances: {min: 1, max: 20}\ntarget: {concurrency: 3}")
 	g, err := grid.Dial(t.Context(), s.Member(0).Addr())
 	s.must(err)

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,11 +16,17 @@ import (
 )
 
 func main() {
-	fault := flag.String("fault", "", "exit: end at the start; hang: never become ready; panic: in every tenth call")
+	fault := flag.String("fault", "", "exit: end at the start; hang: never become ready; panic: in every tenth call; stuck: be unready for good once there is a file \"stuck\"")
+	warmUp := flag.Duration("warm-up", 0, "how long the deployment takes")
 	label := flag.String("label", "", "the answer of every call")
 	var calls atomic.Int64
 	u := processingunit.NewWith("app", processingunit.Config{Runs: 4, Grace: time.Second})
 	u.OnReady(func(ctx context.Context) error {
+		select {
+		case <-time.After(*warmUp):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 		switch *fault {
 		case "exit":
 			return errors.New("the licence file is missing")
@@ -28,6 +36,23 @@ func main() {
 		}
 		return nil
 	})
+	var stuck atomic.Bool
+	u.ReadyIf(func(context.Context) error {
+		if _, err := os.Stat("stuck"); stuck.Load() || err == nil && *fault == "stuck" {
+			stuck.Store(true)
+			return errors.New("the connection pool is broken")
+		}
+		return nil
+	})
+	// These flags add parts to the unit, which comes before member.Main parses them.
+	for _, name := range []string{"hourly", "extra"} {
+		if flag.Bool(name, false, "have a schedule of this name"); slices.Contains(os.Args, "--"+name) {
+			processingunit.Every(u, name, "@every 1h", func(context.Context, *processingunit.Job[processingunit.Tick]) error { return nil }, processingunit.WorkOptions{})
+		}
+	}
+	if flag.Bool("shop", false, "sell tickets"); slices.Contains(os.Args, "--shop") {
+		addShop(u, label)
+	}
 	// The request is a time in milliseconds since 1970 before which the call does not end. With it,
 	// a caller can stand in for a dependency that serves only so many calls a second.
 	processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Handle(u, func(_ context.Context, notBefore int64) (string, error) {
