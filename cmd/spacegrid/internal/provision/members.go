@@ -207,7 +207,7 @@ func (p *provisioner) checkMembers(ctx context.Context) (h memberHealth) {
 				continue
 			}
 			h.deploying = append(h.deploying, name)
-			if x := p.find(name); x != nil {
+			if x := p.find(name); x != nil && x.State == autoscale.Starting {
 				x.Why = u.Why
 			}
 		}

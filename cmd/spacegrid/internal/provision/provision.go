@@ -207,9 +207,7 @@ func (p *provisioner) step(ctx context.Context) error {
 		p.decide(now)
 		p.scaleMembers(ctx, now)
 		health = p.checkMembers(ctx)
-		if p.rollout != nil {
-			p.rollout.Advance(p.snapshot(), health.unhealthy == "", now)
-		}
+		p.advanceRollout(health, now)
 	}
 	if r := p.rollout; r != nil && r.State != autoscale.UpdateRunning {
 		p.finishRollout()

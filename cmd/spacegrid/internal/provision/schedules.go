@@ -29,6 +29,8 @@ type scheduleNote struct {
 // noteSchedules records the schedules before a change of version. A rollback does not keep those of the version that
 // it leaves. If an earlier note is still there, that holds on.
 func (p *provisioner) noteSchedules(ctx context.Context, rollback bool) {
+	ctx, cancel := context.WithTimeout(ctx, 3*requestTime) // unlike the requests of a step, it is not repeated
+	defer cancel()
 	if p.saved.Schedules == nil {
 		stored, err := p.storedSchedules(ctx)
 		if p.warn("list the schedules, so a rollback will not forget any", err); err != nil {

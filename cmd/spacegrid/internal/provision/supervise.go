@@ -119,9 +119,8 @@ func (p *provisioner) isAbandoned(in dispatch.Instance) bool {
 
 func (p *process) update(in dispatch.Instance, listed bool, now time.Time) {
 	ready := listed && in.State == dispatch.Ready
-	if p.Why = ""; listed {
-		p.Why = in.Why
-		p.grace, p.Calls = in.Grace, autoscale.Calls{}
+	if listed {
+		p.grace, p.Calls, p.Why = in.Grace, autoscale.Calls{}, in.Why
 		for _, c := range []dispatch.Counts{in.Calls, in.Jobs, in.Methods} {
 			failed := c.Failed + c.Panicked + c.TimedOut
 			p.Calls.Total += c.Completed + c.Refused + failed

@@ -49,9 +49,9 @@ func (p *provisioner) saveVersions() error {
 
 // takeRequest begins an update, a rollback or a restart if one was requested.
 func (p *provisioner) takeRequest(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, requestTime)
+	taking, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	r, err := unitstore.TakeRequest(ctx, p.grid, p.file.Unit)
+	r, err := unitstore.TakeRequest(taking, p.grid, p.file.Unit)
 	if err != nil {
 		return // there is none, or the next step reads it
 	}
@@ -123,6 +123,17 @@ func (p *provisioner) requestedVersion(r autoscale.Request) (string, error) {
 	p.newReadyWithin = file.ReadyWithin
 	p.security.addRules(file.WorkerRules)
 	return p.dir.addVersion(p.base, file.Run)
+}
+
+// advanceRollout lets the rollout judge the processes. Without members, their phase is passed before it is announced.
+func (p *provisioner) advanceRollout(health memberHealth, now time.Time) {
+	r := p.rollout
+	if r == nil {
+		return
+	}
+	if r.Advance(p.snapshot(), health.unhealthy == "", now); r.State == autoscale.UpdateRunning && !p.managesMembers() {
+		r.Advance(p.snapshot(), true, now)
+	}
 }
 
 // finishRollout reports the progress of the rollout, and saves its outcome once it has one. After a
