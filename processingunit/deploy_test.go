@@ -173,3 +173,25 @@ func TestViewsFollowARecreatedSpace(t *testing.T) {
 		}
 	})
 }
+
+// A member that stops before it has a unit, as one with a broken version does, finishes the calls that it has forwarded.
+func TestAMemberWithoutUnitsFinishesForwardedCalls(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		u, slow, running := processingunit.New("shop"), processingunit.Service[int, int]{Unit: "shop", Name: "slow"}, make(chan struct{})
+		slow.Handle(u, func(_ context.Context, n int) (int, error) {
+			close(running)
+			time.Sleep(time.Second)
+			return n, nil
+		})
+		must(0, u.Deploy(t.Context(), c.Member(0)))
+		result := make(chan error, 1)
+		go func() {
+			_, err := slow.Call(t.Context(), c.Member(1), 1)
+			result <- err
+		}()
+		<-running
+		if err := errors.Join(c.Member(1).Close(), <-result); err != nil {
+			t.Error(err)
+		}
+	})
+}

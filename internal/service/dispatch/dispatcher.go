@@ -26,6 +26,10 @@ import (
 // defaultTimeout applies to a request whose context has no deadline.
 const defaultTimeout = 10 * time.Second
 
+// forwardGrace is how long a closing member that has no unit, or none yet, waits for the calls that it has forwarded.
+// It is the default grace period of a unit.
+const forwardGrace = 5 * time.Second
+
 // Config connects a [Dispatcher] to its grid.
 type Config struct {
 	// Self is nil in a client.
@@ -241,7 +245,11 @@ func (d *Dispatcher) Close() {
 	d.closing = true
 	d.announce()
 	d.mu.Unlock()
-	d.await(d.ctx, d.Grace(), func() bool { return d.active == 0 && d.sessions == 0 })
+	grace := d.Grace()
+	if grace == 0 && d.cfg.Self != nil {
+		grace = forwardGrace
+	}
+	d.await(d.ctx, grace, func() bool { return d.active == 0 && d.sessions == 0 })
 	for _, h := range d.Hosted() {
 		h.stop(0)
 	}
