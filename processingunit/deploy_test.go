@@ -39,7 +39,7 @@ func readyz(t *testing.T, g *grid.Grid) (int, string) {
 	s := must(web.New(web.Config{Grid: g, Self: g.Node().Name()}))
 	defer s.Drain(t.Context())
 	w := httptest.NewRecorder()
-	s.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/readyz", nil))
+	s.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://localhost/readyz", http.NoBody))
 	return w.Code, w.Body.String()
 }
 
@@ -102,7 +102,11 @@ func TestADeployingMemberIsNoSuccessor(t *testing.T) {
 					must(0, c.Member(leader).Close())
 				}
 				keepAdding(t, g, 3*time.Second)
-				var status struct{ Groups []struct{ Role string } }
+				var status struct {
+					Groups []struct {
+						Role string `json:"role"`
+					} `json:"groups"`
+				}
 				must(0, json.Unmarshal(must(g.Inspect(t.Context(), grid.MemberID(c.Name(slow)), "status")), &status))
 				if role := status.Groups[1].Role; !strings.EqualFold(role, "follower") {
 					t.Errorf("the deploying member is a %s", role)

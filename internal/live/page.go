@@ -109,7 +109,7 @@ func (p *page) seal(cursor []byte) []byte {
 	if err != nil {
 		panic("live: a cursor is not base64: " + err.Error())
 	}
-	return base64.RawURLEncoding.AppendEncode(nil, p.cipher().Seal(nil, nil, plain, nil))
+	return base64.RawURLEncoding.AppendEncode(nil, p.cipher().Seal(nil, nil, plain, nil)) //nolint:gosec // this AEAD draws its own nonce, and takes none
 }
 
 // open reverses seal. For any other text it returns a cursor that no watch accepts, so the client gets a reset.

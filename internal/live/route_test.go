@@ -163,8 +163,13 @@ func (x *tab) send(messages ...string) *tab {
 
 // frame is a message of the server. Its events keep all their fields, so that none can go unnoticed.
 type frame struct {
-	T, Cursor, Name, Reason, Member string
-	Entries, Events                 []map[string]any
+	T       string           `json:"t"`
+	Cursor  string           `json:"cursor"`
+	Name    string           `json:"name"`
+	Reason  string           `json:"reason"`
+	Member  string           `json:"member"`
+	Entries []map[string]any `json:"entries"`
+	Events  []map[string]any `json:"events"`
 }
 
 // take returns what has arrived after a moment.

@@ -65,9 +65,10 @@ func main() {
 		if a.Allowed {
 			_, err = popular.Add(r.Context(), r.PathValue("id"), 1)
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			http.Error(w, "try again later", http.StatusServiceUnavailable)
-		} else if !a.Allowed {
+		case !a.Allowed:
 			http.Error(w, "too many votes", http.StatusTooManyRequests)
 		}
 	}))

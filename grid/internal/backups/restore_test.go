@@ -425,7 +425,7 @@ func TestASinkThatCannotCatchUp(t *testing.T) {
 			defer cancel()
 			must(t, errors.Join(g.ResyncSink(ctx, "j"), g.FlushSink(ctx, "j")))
 			for p := range space.PartitionID(g.Partitions()) {
-				if content, _ := j.Read(p); strings.Contains(fmt.Sprint(content), "late0") {
+				if content, _ := j.Read(p); strings.Contains(content.String(), "late0") {
 					t.Errorf("after the resync: %v", content)
 				}
 			}

@@ -105,7 +105,8 @@ func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pru
 	if err != nil {
 		return pruned, err
 	}
-	return pruned, errors.Join(json.Unmarshal(answer, &pruned), g.FlushSink(ctx, name))
+	err = errors.Join(json.Unmarshal(answer, &pruned), g.FlushSink(ctx, name))
+	return pruned, err
 }
 
 func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {

@@ -100,7 +100,7 @@ func (s *faultyS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			s.read[r.URL.Path], stored = true, stored[:len(stored)/2]
 		}
 		_, _ = w.Write(stored)
-	case r.Header.Get("Content-Md5") == "":
+	case r.Header.Get("Content-MD5") == "":
 		refuse(http.StatusBadRequest, "InvalidRequest")
 	case exists:
 		refuse(http.StatusPreconditionFailed, "PreconditionFailed")
