@@ -34,6 +34,8 @@ type Process struct {
 	State   State     `json:"state"`
 	Started time.Time `json:"started"`
 	Calls   Calls     `json:"-"` // since its start
+	// Functions has those calls by the kind and name of each function. It is never modified.
+	Functions map[string]Calls `json:"-"`
 	// Why says what keeps it from being ready, if that is known.
 	Why string `json:"why,omitempty"`
 	// Restart marks a process that is to be replaced although it has the right version.
@@ -75,7 +77,7 @@ type Actions struct {
 // membersReady says that every member of the grid serves its raft groups: see nextMember.
 func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 	var current, outdated, members []Process
-	canary, starting := false, 0
+	canary, starting, usable := false, 0, 0
 	for _, p := range processes {
 		switch {
 		case p.Member:
@@ -88,9 +90,11 @@ func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 		case p.Runs(goal.WorkerVersion):
 			current = append(current, p)
 		default:
-			outdated = append(outdated, p)
+			if outdated = append(outdated, p); p.State == Ready || p.Restart {
+				usable++
+			}
 		}
-		if p.State == Starting {
+		if p.State == Starting && !p.Restart {
 			starting++
 		}
 	}
@@ -103,8 +107,9 @@ func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 		a.Start = append(a.Start, goal.WorkerVersion)
 	}
 	a.Stop = firstToStop(current, -missing)
-	// The outdated workers that are ready fill the gap that the current ones still leave.
-	keep := min(max(goal.Workers-countReady(current), 0), countReady(outdated))
+	// The outdated workers that are ready fill the gap that the current ones still leave. In a restart the others do too:
+	// they may recover, while their replacements may fail to start.
+	keep := min(max(goal.Workers-countReady(current), 0), usable)
 	a.Stop = append(a.Stop, firstToStop(outdated, len(outdated)-keep)...)
 
 	if name := nextMember(goal, members, membersReady && len(outdated) == 0); name != "" {

@@ -73,6 +73,8 @@ type Rollout struct {
 	canarySince      time.Time
 	seen             map[string]Calls // each process's counts at the last call of Advance
 	oldCalls, trials Calls            // of the old and the new version, while both were ready
+	functions        functionTrials
+	replacedAt       time.Time // when the last phase had replaced all its processes
 }
 
 // NewRollout begins to replace one version by another. A rollback has no canary. Nor has a restart, for which
@@ -115,6 +117,7 @@ func (r *Rollout) Fail(cause string) {
 func (r *Rollout) Advance(processes []Process, membersReady bool, now time.Time) {
 	if !r.restart { // it has no old version to compare with
 		r.count(processes)
+		r.functions.count(processes, r.To)
 	}
 	updated := func(member bool) bool {
 		return !slices.ContainsFunc(processes, func(p Process) bool {
@@ -135,7 +138,10 @@ func (r *Rollout) Advance(processes []Process, membersReady bool, now time.Time)
 	case phaseMembers:
 		complete = updated(true) && membersReady
 	}
-	switch {
+	complete = complete && r.observed(now)
+	switch broken := r.functions.broken(complete && len(r.phases) == 1); {
+	case broken != "":
+		r.Fail(broken)
 	case r.worse(complete):
 		r.Fail(fmt.Sprintf("%d of %d calls failed on the new version (%.1f%%), and %.1f%% on the old one",
 			r.trials.Failed, r.trials.Total, 100*r.trials.failedShare(), 100*r.oldCalls.failedShare()))
@@ -153,6 +159,18 @@ func (r *Rollout) Advance(processes []Process, membersReady bool, now time.Time)
 			r.oldCalls, r.trials = Calls{}, Calls{}
 		}
 	}
+}
+
+// observed reports whether a phase that has replaced its processes may end. The last one waits for calls of every function,
+// because methods run on the new version only once a new member leads.
+func (r *Rollout) observed(now time.Time) bool {
+	if len(r.phases) > 1 {
+		return true
+	}
+	if r.replacedAt.IsZero() {
+		r.replacedAt = now
+	}
+	return r.functions.tried() || now.Sub(r.replacedAt) >= functionTime
 }
 
 // stalled reports whether Patience has passed since the phase began, or since the new version last had more ready

@@ -70,7 +70,7 @@ func (f *fleet) step(goal Goal) {
 		case p.State == Starting:
 			p.State = Ready
 		case p.Member:
-			p.Version, p.State, p.Calls, p.Restart = goal.MemberVersion, Starting, Calls{}, false
+			p.Version, p.State, p.Calls, p.Functions, p.Restart = goal.MemberVersion, Starting, Calls{}, nil, false
 		default:
 			continue
 		}
@@ -139,6 +139,42 @@ func TestRolloutJudgesEveryPhase(t *testing.T) {
 		if u.State != UpdateRolledBack {
 			t.Errorf("seed %d: %+v", seed, u)
 		}
+	}
+}
+
+// A method that always fails is rolled back, although few calls are its own, and it runs only on the member that is replaced last.
+func TestRolloutJudgesEachFunction(t *testing.T) {
+	for seed := range uint64(20) {
+		f, fails := newFleet(t, seed), seed%2 == 0
+		runs := map[string]uint64{}
+		u, _ := f.update(Request{}, func(*Rollout) {
+			if leader := &f.processes[2]; leader.State == Ready {
+				runs[leader.Version]++
+				calls := Calls{Total: runs[leader.Version]}
+				if fails && leader.Version == "new" {
+					calls.Failed = calls.Total
+				}
+				leader.Functions = map[string]Calls{"handler order": calls}
+			}
+		})
+		if rolledBack := u.State == UpdateRolledBack; rolledBack != fails || fails && !strings.HasPrefix(u.Detail, "handler order: ") {
+			t.Errorf("seed %d: %+v", seed, u)
+		}
+	}
+}
+
+// A restart stops no worker before its replacement is ready, even if the old ones are not ready either.
+func TestRestartKeepsUnreadyWorkers(t *testing.T) {
+	var processes []Process
+	for i := range 8 {
+		processes = append(processes, Process{Name: fmt.Sprint("w", i), Version: "v", State: Starting, Restart: true})
+	}
+	goal := Goal{Workers: 8, WorkerVersion: "v"}
+	if a := Plan(goal, processes, true); len(a.Stop) != 0 || len(a.Start) != 2 {
+		t.Errorf("at first: %+v", a)
+	}
+	if a := Plan(goal, append(processes, Process{Name: "new", Version: "v", State: Ready}), true); len(a.Stop) != 1 {
+		t.Errorf("with a ready replacement: %+v", a)
 	}
 }
 

@@ -156,6 +156,8 @@ func (p *provisioner) takeOver(ctx context.Context) {
 			u.State = autoscale.UpdateFailed
 		} else {
 			p.sayf("rolling back the update to %s: %s", u.To, u.Detail)
+			p.saved.Rejected = u.To
+			p.warn("save the state", p.dir.save(p.saved))
 		}
 	}
 	p.outcomeAt = time.Now()

@@ -126,6 +126,11 @@ func (p *process) update(in dispatch.Instance, listed bool, now time.Time) {
 			p.Calls.Total += c.Completed + c.Refused + failed
 			p.Calls.Failed += failed
 		}
+		p.Functions = make(map[string]autoscale.Calls, len(in.Functions))
+		for i := range in.Functions {
+			f := &in.Functions[i]
+			p.Functions[f.Kind+" "+f.Name] = autoscale.Calls{Total: f.Runs, Failed: f.Errors}
+		}
 		if p.PID == 0 && p.record != "" {
 			p.PID = in.PID
 		}

@@ -119,3 +119,23 @@ func TestRollbackForgetsSchedules(t *testing.T) {
 	r.expect("unit rollback app", 0, "runs version")
 	check(false)
 }
+
+// An update that a successor has rolled back stays rolled back in the next run.
+func TestInterruptedUpdateStaysRolledBack(t *testing.T) {
+	r := newRig(t, 1)
+	r.needLong()
+	const keys = "instances: {min: 2}"
+	r.declare("--label, one", keys)
+	first := r.run("")
+	r.awaitCount(2)
+	r.declare("--label, two", keys)
+	update := r.command("unit update app")
+	r.must(update.Start())
+	defer func() { _, _ = update.Process.Kill(), update.Wait() }()
+	r.await("the update is published", func() bool { return r.status().Provisioner.Update.State == autoscale.UpdateRunning })
+	first.end(syscall.SIGKILL)
+	second := r.run("")
+	second.awaitLine("rolling back the update")
+	second.end(syscall.SIGINT)
+	r.run("").awaitLine("which was rolled back")
+}
