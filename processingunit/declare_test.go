@@ -122,7 +122,7 @@ func TestAWorkerWithItsRulesAlone(t *testing.T) {
 			func(context.Context, *grid.Tx, counter) (int, error) { return 1, nil }, func(a, b int) int { return a + b })
 		audited := countOf("audit").From(methods)
 		worker := login("worker", rules)
-		if err := shop.DeployWorkers(ctx, worker); !errors.Is(err, grid.ErrDenied) {
+		if err := shop.DeployWorkers(ctx, worker); !errors.Is(err, grid.ErrDenied) || !strings.Contains(err.Error(), "does not exist") {
 			t.Fatalf("before the member has created the view's space: %v", err)
 		}
 		accesstest.Must(t, errors.Join(audit.Deploy(ctx, m), methods.Deploy(ctx, m), shop.DeployWorkers(ctx, worker)))

@@ -206,7 +206,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 				defer u.mu.Unlock()
 				u.mu.views = append(u.mu.views, openView{opened, name, cmp.Or(o.MaxStale, defaultMaxStale)})
 			}
-			return err
+			return explainDeniedView(ctx, g, name, err)
 		})
 	})
 	return v

@@ -3,6 +3,7 @@ package processingunit
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -57,4 +58,16 @@ func (u *Unit) openingView(ctx context.Context, g *grid.Grid, name string) conte
 			log.Info("the view is open again")
 		}
 	})
+}
+
+// explainDeniedView names the missing space, if that is why a view was denied. The rules of a worker let it read the space,
+// but not create it, and the refusal would advise granting that.
+func explainDeniedView(ctx context.Context, g *grid.Grid, name string, err error) error {
+	if !errors.Is(err, grid.ErrDenied) {
+		return err
+	}
+	if _, missing := g.Describe(ctx, name); errors.Is(missing, grid.ErrNoSpace) {
+		return fmt.Errorf("space %q for a view does not exist, and this worker may not create it (create it, or update with --members-first): %w", name, grid.ErrDenied)
+	}
+	return err
 }
