@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -132,7 +133,10 @@ func TestTheLimitHoldsBehindADeadJobWithTheSameKey(t *testing.T) {
 			must(must(jobs.Open(ctx, g, "jobs")).RetryAll(ctx))
 			time.Sleep(time.Second)
 		}
-		d.want(t, "true", "true jobs/k 1", "true jobs/k 2", "true jobs/k 3")
+		// In any order: the first can end while RetryAll is between the second, which it has had to leave, and the third.
+		if ran := slices.Sorted(slices.Values(d.with("true"))); !slices.Equal(ran, []string{"true jobs/k 1", "true jobs/k 2", "true jobs/k 3"}) {
+			t.Errorf("after the retries: %q", ran)
+		}
 	})
 }
 
