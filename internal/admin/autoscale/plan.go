@@ -61,6 +61,8 @@ type Goal struct {
 	Canary        string // if set, one more worker runs this version
 	// OnTrial says that MemberVersion has yet to prove itself: no member stops while one that has it is not ready.
 	OnTrial bool
+	// MembersNow says that the members need not wait for the workers to be replaced.
+	MembersNow bool
 }
 
 // Actions are the next steps towards a [Goal].
@@ -73,7 +75,7 @@ type Actions struct {
 // again with the new state of the processes, until it returns nothing.
 //
 // Workers of other versions are replaced a quarter at a time, and one stops only when its
-// replacement is ready. Members are replaced after the workers, one at a time, and only if
+// replacement is ready. Members are replaced after the workers (but see Goal.MembersNow), one at a time, and only if
 // membersReady says that every member of the grid serves its raft groups: see nextMember.
 func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 	var current, outdated, members []Process
@@ -112,7 +114,7 @@ func Plan(goal Goal, processes []Process, membersReady bool) (a Actions) {
 	keep := min(max(goal.Workers-countReady(current), 0), usable)
 	a.Stop = append(a.Stop, firstToStop(outdated, len(outdated)-keep)...)
 
-	if name := nextMember(goal, members, membersReady && len(outdated) == 0); name != "" {
+	if name := nextMember(goal, members, membersReady && (goal.MembersNow || len(outdated) == 0)); name != "" {
 		a.Stop = append(a.Stop, name)
 	}
 	return a

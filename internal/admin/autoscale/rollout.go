@@ -105,6 +105,12 @@ func (r *Rollout) Goal(workers int) Goal {
 	return g
 }
 
+// UndoesMembersFirst reports whether the rollout has been rolled back while it was restarting the members, as its last
+// phase. They should then return first: their methods are what has failed, and the new workers have run beside old members.
+func (r *Rollout) UndoesMembersFirst() bool {
+	return r.State == UpdateRolledBack && slices.Equal(r.phases, []phase{phaseMembers})
+}
+
 // Fail ends the rollout as rolled back, or a restart as failed.
 func (r *Rollout) Fail(cause string) {
 	if r.State, r.Detail = UpdateRolledBack, cause; r.restart {

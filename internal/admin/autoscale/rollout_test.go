@@ -93,7 +93,7 @@ func (f *fleet) update(request Request, during func(*Rollout)) (_ Update, second
 	seconds, version := f.second, map[UpdateState]string{UpdateDone: "new", UpdateRolledBack: "old"}[r.State]
 	f.calls = 0
 	for range 120 {
-		f.step(Goal{Workers: f.want, WorkerVersion: version, MemberVersion: version})
+		f.step(Goal{Workers: f.want, WorkerVersion: version, MemberVersion: version, MembersNow: r.UndoesMembersFirst()})
 	}
 	if n := f.count(func(p Process) bool { return p.Version == version && p.State == Ready }); n != 3+f.want || n != len(f.processes) {
 		f.t.Fatalf("after %+v: %+v", r.Update, f.processes)
@@ -190,6 +190,25 @@ func TestRolloutToleratesSharedFailures(t *testing.T) {
 	}
 	if rolledBack > 2 {
 		t.Errorf("%d of 60 were rolled back", rolledBack)
+	}
+}
+
+// A rollback stops a member whose methods fail at once, and not after all workers. If the members came first, the new
+// workers may need their methods, so the workers return first.
+func TestRollbackReversesTheOrder(t *testing.T) {
+	processes := []Process{
+		{Name: "w", Version: "new", State: Ready},
+		{Name: "m1", Member: true, Version: "new", State: Ready},
+		{Name: "m2", Member: true, Version: "old", State: Ready},
+	}
+	for membersFirst, want := range map[bool][]string{false: {"m1"}, true: nil} {
+		r := NewRollout(Request{MembersFirst: membersFirst}, "old", "new")
+		r.phases = r.phases[len(r.phases)-1:]
+		r.Fail("a method fails")
+		goal := Goal{Workers: 1, WorkerVersion: "old", MemberVersion: "old", MembersNow: r.UndoesMembersFirst()}
+		if got := Plan(goal, processes, true).Stop; !slices.Equal(got, want) {
+			t.Errorf("members first: %v; stops %v", membersFirst, got)
+		}
 	}
 }
 

@@ -125,6 +125,7 @@ type provisioner struct {
 	rollout        *autoscale.Rollout // nil unless an update is running
 	newReadyWithin time.Duration      // File.ReadyWithin for the version of the rollout
 	rollingBack    bool               // the rollout is that of unit rollback
+	membersNow     bool               // see autoscale.Rollout.UndoesMembersFirst, of the last rollout
 	outcomeAt      time.Time          // when the last update got its outcome, or was taken over
 	restartRequest string             // the ID of the last request for a restart
 	hashed         programHash        // the last one that runsVersion has needed

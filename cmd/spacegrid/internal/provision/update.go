@@ -163,6 +163,6 @@ func (p *provisioner) finishRollout() {
 		s.Current, s.Previous, s.Rejected = r.To, r.From, ""
 		p.file.ReadyWithin = p.newReadyWithin
 	}
-	p.rollout = nil
+	p.rollout, p.membersNow = nil, r.UndoesMembersFirst()
 	p.warn("save the state", p.saveVersions())
 }

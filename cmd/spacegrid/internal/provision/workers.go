@@ -71,7 +71,7 @@ func (p *provisioner) goal() autoscale.Goal {
 	if p.rollout != nil {
 		return p.rollout.Goal(p.wantWorkers)
 	}
-	return autoscale.Goal{Workers: p.wantWorkers, WorkerVersion: p.saved.Current, MemberVersion: p.saved.Current}
+	return autoscale.Goal{Workers: p.wantWorkers, WorkerVersion: p.saved.Current, MemberVersion: p.saved.Current, MembersNow: p.membersNow}
 }
 
 // act carries out the plan. Unless mayScale is set, it leaves the workers as they are.
