@@ -100,7 +100,10 @@ func (a *app) exportFile(ctx context.Context, name, path string, values, consist
 	if def.Mode != space.Partitioned {
 		a.Notef("the file does not keep the mode: create a new space with --mode %s before you import into it", def.Mode)
 	}
-	if def.Key != "" {
+	switch {
+	case def.Routing != "":
+		a.Notef("the file does not keep the routing: create a new space with --key %q --routing %q before you import into it", def.Key, def.Routing)
+	case def.Key != "":
 		a.Notef("keys are in the field %s: to import the file into a new space give --key %q", def.Key, def.Key)
 	}
 	return nil
