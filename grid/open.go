@@ -63,6 +63,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	g.router = handlerGuard{meteredRoutes{viewRoutes{g.router, g.views}, &m.Node.Monitor().Embedded}}
 	g.initHandle()
 	m.Node.Monitor().Extend(g.samplePartialQueries)
+	m.Node.Monitor().Extend(g.sampleMissingQueues)
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

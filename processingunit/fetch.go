@@ -37,6 +37,7 @@ type jobFetcher struct {
 	run          claimRunner
 	free, poller *semaphore.Weighted
 	obstacle     atomic.Pointer[jobstate.Obstacle] // of the space, as last logged
+	prepared     atomic.Uint64                     // the space.ID of the queue that has the unit's settings
 }
 
 // claimRunner runs a job and ends its claim. The channel, if not nil, is closed once the job's code has returned.
@@ -45,6 +46,9 @@ type claimRunner func(*grid.Claim) (returned <-chan struct{})
 // fetch starts goroutines that call run for the entries of a space, until the unit stops.
 func (w *worker) fetch(queue string, run claimRunner) {
 	f := &jobFetcher{worker: w, space: queue, run: run, free: semaphore.NewWeighted(int64(w.options.Workers)), poller: semaphore.NewWeighted(1)}
+	if def, ok := w.g.Router().State().Space(queue); ok {
+		f.prepared.Store(uint64(def.ID))
+	}
 	for range min(w.options.Workers, maxFetchers) {
 		w.wg.Go(f.loop)
 	}
@@ -95,6 +99,7 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	}
 	claims, err := f.g.ClaimMatch(ctx, f.space, nil, grid.ClaimOptions{Lease: f.options.Lease, Wait: wait, Limit: n})
 	f.free.Release(int64(n - len(claims)))
+	f.prepareAgain()
 	for _, c := range claims {
 		f.start(c, gate)
 	}
@@ -124,17 +129,30 @@ func (f *jobFetcher) start(c *grid.Claim, gate *hosting.JobGate) {
 	})
 }
 
+// prepareAgain gives a queue that was dropped and created again its limit on attempts and its dead-letter space. Without
+// them a failing job would be retried for ever. After an error, the next request for work tries again.
+func (f *jobFetcher) prepareAgain() {
+	def, ok := f.g.Router().State().Space(f.space)
+	before := f.prepared.Load()
+	if !ok || uint64(def.ID) == before || !f.prepared.CompareAndSwap(before, uint64(def.ID)) {
+		return
+	}
+	if err := prepareJobs(f.taking, f.g, f.space, f.options.Attempts); err != nil {
+		f.prepared.Store(before)
+		f.task.Log(hosting.Failed, "a queue that was created again cannot get the unit's settings", "error", err)
+	}
+}
+
 // checkSpace logs when the space becomes unfit for a queue, and when it is fit again. It reports whether its jobs cannot
 // be claimed. failed is the error of the last request for work.
 func (f *jobFetcher) checkSpace(failed error) (stopped bool) {
-	if errors.Is(failed, space.ErrArchived) || errors.Is(failed, grid.ErrReadOnly) {
+	if errors.Is(failed, space.ErrArchived) || errors.Is(failed, grid.ErrReadOnly) || errors.Is(failed, grid.ErrNoSpace) {
 		_ = f.g.Router().Refresh(f.taking) // without the new definition, the error itself is logged
 	}
-	def, ok := f.g.Router().State().Space(f.space)
-	if !ok {
-		return false
+	now, before := jobstate.Missing(), f.obstacle.Load()
+	if def, ok := f.g.Router().State().Space(f.space); ok {
+		now = jobstate.ObstacleOf(def)
 	}
-	now, before := jobstate.ObstacleOf(def), f.obstacle.Load()
 	switch same := now == before || now != nil && before != nil && *now == *before; {
 	case same || !f.obstacle.CompareAndSwap(before, now):
 	case now == nil:

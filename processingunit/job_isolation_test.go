@@ -204,6 +204,55 @@ func TestAnUnfitQueueIsReportedOnce(t *testing.T) {
 	}
 }
 
+// A dropped queue is an alarm. Once it is back, it gets its limit on attempts and its dead-letter space again.
+func TestARecreatedQueueKeepsItsAttempts(t *testing.T) {
+	for _, where := range []string{"member", "worker"} {
+		t.Run(where, func(t *testing.T) {
+			gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+				ctx, m := t.Context(), c.Member(0)
+				var d diary
+				u := workers(options{Attempts: 2, Pause: time.Millisecond}, func(context.Context, *job) error { d.note("run"); return errEnough })()
+				wantError(t, u.DeployWorkers(ctx, map[string]*grid.Grid{"member": m, "worker": c.Dial()}[where]), nil)
+				wantError(t, m.DropSpace(ctx, "jobs"), nil)
+				time.Sleep(5 * time.Second)
+				if got := alarmText(freshView(t, m), "queue-unfit"); !strings.Contains(got, "Queue jobs does not exist") {
+					t.Errorf("the alarm says %q", got)
+				}
+				must(counters(t, m, "jobs").Write(ctx, counter{Name: "a"}))
+				time.Sleep(40 * time.Second) // longer than a long poll
+				d.want(t, "run", "run", "run")
+				if l := listJobs(t, m, jobs.Selection{}); l.Counts[jobs.Dead] != 1 || alarmText(freshView(t, m), "queue-unfit") != "" {
+					t.Errorf("the alarm stays, or the queue has %+v", l.Counts)
+				}
+			})
+		})
+	}
+}
+
+// A queue that refuses jobs at its memory limit is an alarm, until the limit is raised.
+func TestAFullQueueIsAnAlarm(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, m := t.Context(), c.Member(0)
+		queue := counters(t, m, "jobs")
+		must(m.AlterSpace(ctx, "jobs", grid.Alteration{MemoryLimit: new(int64(1 << 20)), Evict: new(space.EvictNothing)}))
+		if got := alarmText(freshView(t, m), "space-filling"); got != "" {
+			t.Errorf("while it is empty: %s", got)
+		}
+		var err error
+		for i := 0; i < 5000 && err == nil; i++ {
+			_, err = queue.Write(ctx, counter{Name: fmt.Sprintf("%0500d", i)})
+		}
+		wantError(t, err, space.ErrFull)
+		if v := freshView(t, m); !strings.Contains(alarmText(v, "space-filling"), "noeviction") || !strings.Contains(fmt.Sprint(v.Alarms), "space alter jobs --memory-limit") {
+			t.Errorf("the alarms are %v", v.Alarms)
+		}
+		must(m.AlterSpace(ctx, "jobs", grid.Alteration{MemoryLimit: new(int64(2 << 20))}))
+		if got := alarmText(freshView(t, m), "space-filling"); got != "" {
+			t.Errorf("with twice the limit: %s", got)
+		}
+	})
+}
+
 // The overview counts delayed jobs among the entries of their space.
 func TestDelayedJobsCountAsEntries(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {

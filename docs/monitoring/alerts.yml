@@ -232,7 +232,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A replicated or eventual space is near its maximum size"
+          summary: "A space is near the size at which it refuses writes"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridJobsDead
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="jobs-dead"}) == 1

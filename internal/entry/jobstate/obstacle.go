@@ -34,3 +34,11 @@ func ObstacleOf(def *space.Definition) *Obstacle {
 	}
 	return nil
 }
+
+// Missing returns the obstacle of a queue that has been dropped while a unit works on it.
+func Missing() *Obstacle {
+	return &Obstacle{
+		Says: "does not exist any more, so its workers have no jobs to run",
+		Do:   "Create the space again, or restart the unit, which creates it.", Stops: true,
+	}
+}

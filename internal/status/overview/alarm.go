@@ -66,7 +66,7 @@ func Kinds() []Kind {
 		{"writes-held", false, 2 * minute, "Writes to an eventual space are held back because a clock is ahead", eachViewed(writesHeld)},
 		{"collisions-dropped", false, minute, "The full journal of an eventual space drops collisions", eachViewed(collisionsDropped)},
 		{"view-stale", false, 5 * minute, "A member's view of a space is stale", eachViewed(viewStale)},
-		{"space-filling", false, 15 * minute, "A replicated or eventual space is near its maximum size", eachViewed(spaceFilling)},
+		{"space-filling", false, 15 * minute, "A space is near the size at which it refuses writes", spacesFilling},
 		{"jobs-dead", false, minute, "A queue has jobs that are out of attempts", jobsDead},
 		{"jobs-old", false, 5 * minute, "Jobs of a queue are not being claimed in time", jobsOld},
 		{"queue-unfit", false, minute, "The settings of a queue keep its jobs from running, or delete them", queueUnfit},

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
@@ -54,6 +55,17 @@ func queueUnfit(v *View, raise func(Alarm)) {
 			}
 			raise(a)
 		}
+	}
+	var missing []string
+	for i := range v.Members {
+		if s := v.Members[i].sample; s != nil {
+			missing = append(missing, s.MissingQueues...)
+		}
+	}
+	slices.Sort(missing)
+	for _, name := range slices.Compact(missing) {
+		o := jobstate.Missing()
+		raise(Alarm{Where: "queue " + name, Says: fmt.Sprintf("Queue %s %s.", name, o.Says), Do: o.Do + " Then check:", Command: v.command("jobs list " + shellWord(name))})
 	}
 }
 

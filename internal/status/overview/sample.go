@@ -37,6 +37,10 @@ type Sample struct {
 	ApplyError string `json:"apply_error,omitempty"`
 	// Partial has the recent partial queries of the member and its workers.
 	Partial []PartialQuery `json:"partial,omitempty"`
+	// MissingQueues are the spaces that do not exist, although the member or its workers claim jobs from them.
+	MissingQueues []string `json:"missing_queues,omitempty"`
+	// Limited has the memory limits at which writes are refused, because their policy is noeviction.
+	Limited []LimitUse `json:"limited,omitempty"`
 	// Foreign are the members of other clusters that gossip has met, each as "NAME at ADDRESS".
 	Foreign []string `json:"foreign,omitempty"`
 	// Emptied are the voters that have returned without data, if some group has no majority without them.
