@@ -57,8 +57,9 @@ type txnOverlay struct {
 	messages []*pubsub.Message
 	// wall is the time that a script has seen, if it has asked.
 	wall time.Time
-	// held is the sum of the copies' peak sizes, which a script is charged for.
-	held int
+	// loaded is the size of the stored values that have been copied, and grown is by how much the copies have exceeded
+	// that at their peaks. A script has a limit for each.
+	loaded, grown int
 	// waited is the time that reads have spent waiting for a leader or a key, which a script is not charged for.
 	waited time.Duration
 }
@@ -187,8 +188,8 @@ func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
 	}
 	if c := ov.copies[at]; c != nil {
 		e, code := ov.scratch.Get(c.space, c.key)
-		peak := max(c.peak, len(c.found.Value), len(e.Value))
-		ov.held, c.peak = ov.held+peak-c.peak, peak
+		peak := max(c.peak, len(e.Value))
+		ov.grown, c.peak = ov.grown+peak-c.peak, peak
 		if err == nil && changesBits(&op) {
 			c.bits = e.Value
 		}
@@ -273,7 +274,8 @@ func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
 	case err != nil:
 		return c, err
 	}
-	c.found, c.exists = found, true
+	c.found, c.exists, c.peak = found, true, len(found.Value)
+	ov.loaded += c.peak
 	op := space.Op{Code: space.OpWrite, Space: c.space, Key: c.key, Value: c.found.Value, Kind: c.found.Kind, Lease: space.Forever}
 	if op.Value == nil {
 		op.Value = []byte{}

@@ -2,6 +2,8 @@ package resp
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -36,4 +38,26 @@ func TestAScriptDrainsALargeQueue(t *testing.T) {
 			}, x.config)
 		})
 	}
+}
+
+// The values that a script only tests or deletes do not count as its own memory, but have a limit of their own.
+func TestAScriptDeletesLargeValues(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const (
+			size  = 1 << 20
+			most  = scriptValueBytes / size
+			clean = `EVAL "local n = 0 for i = 1, ARGV[1] do n = n + redis.call('del', i) end return n" 0 `
+		)
+		p, keys := portOf(t, c.Member(0))(), most+1
+		if testing.Short() {
+			keys = scriptBytes/size + 1
+		}
+		for i := 1; i <= keys; i++ {
+			p.expect(fmt.Sprint("SETRANGE ", i, " ", size-1, " x"), strconv.Itoa(size))
+		}
+		if keys > most {
+			p.expect(fmt.Sprint(clean, most+1), "-ERR "+regexp.QuoteMeta(errScriptValues.Error()))
+		}
+		p.expect(fmt.Sprint(clean, scriptBytes/size+1), strconv.Itoa(scriptBytes/size+1))
+	}, smallGrid)
 }

@@ -12,6 +12,10 @@ import (
 // whose error would blame the cluster.
 const scriptMemoryWait = 5 * time.Second
 
+// valueReserveBytes is how many bytes of stored values a script uses between two reservations, so that small scripts
+// never touch the shared pool.
+const valueReserveBytes = 128 << 10
+
 var errScriptMemory = &space.Error{
 	Code: space.CodeFull, Detail: "the member has no memory left for scripts",
 	Hint: "the script had no effect: retry, run fewer large scripts at once, or raise --max-memory",
@@ -37,4 +41,16 @@ func (r *scriptRunner) reserve(bytes int) error {
 	}
 	cs.overlay.waited += time.Since(began)
 	return nil
+}
+
+// chargeValues counts stored values that a command has copied, against the run's limit and the shared pool.
+func (r *scriptRunner) chargeValues(bytes int) error {
+	if r.loaded, r.unreserved = r.loaded+bytes, r.unreserved+bytes; r.loaded > scriptValueBytes {
+		return errScriptValues
+	}
+	if r.unreserved < valueReserveBytes || r.cs.commands.scriptMemory == nil {
+		return nil
+	}
+	bytes, r.unreserved = r.unreserved, 0
+	return r.reserve(bytes)
 }

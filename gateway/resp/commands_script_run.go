@@ -22,6 +22,8 @@ import (
 const (
 	scriptSteps = 50_000_000
 	scriptBytes = 64 << 20
+	// scriptValueBytes limits the stored values that its commands use, since the overlay copies each, also to delete it.
+	scriptValueBytes = 256 << 20
 	// scriptTime limits the time until its last call of a command, which the steps do not bound. Waits for
 	// a leader or a key do not count; the deadline of the transaction bounds them.
 	scriptTime = 5 * time.Second
@@ -30,9 +32,10 @@ const (
 )
 
 var (
-	errScriptSteps = fmt.Errorf("the script exceeded %d million steps and had no effect (split its work)", scriptSteps/1_000_000)
-	errScriptBytes = fmt.Errorf("the script allocated more than %d MiB and had no effect (split its work)", scriptBytes>>20)
-	errScriptTime  = fmt.Errorf("the script ran for more than %v and had no effect (split its work)", scriptTime)
+	errScriptSteps  = fmt.Errorf("the script exceeded %d million steps and had no effect (split its work)", scriptSteps/1_000_000)
+	errScriptBytes  = fmt.Errorf("the script allocated more than %d MiB and had no effect (split its work)", scriptBytes>>20)
+	errScriptValues = fmt.Errorf("the script used keys whose values have more than %d MiB together, and had no effect (use fewer keys at a time)", scriptValueBytes>>20)
+	errScriptTime   = fmt.Errorf("the script ran for more than %v and had no effect (split its work)", scriptTime)
 )
 
 // scriptRunner connects scripts to a connection's overlay. Its library is bound to it, and is costly to
@@ -50,6 +53,8 @@ type scriptRun struct {
 	started  time.Time
 	memory   budget.Reservation
 	slice    admission.Slice
+	// loaded is the size of the stored values that the run has used, and unreserved the part that memory does not cover yet.
+	loaded, unreserved int
 	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
 	replies txnReplies
 	writer  *Writer
@@ -260,7 +265,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if time.Since(r.started)-cs.overlay.waited >= r.cs.commands.scriptTimeout {
 		s.Abort(errScriptTime)
 	}
-	out, errorReplies, held := cs.out, len(cs.overlay.errorReplies), cs.overlay.held
+	out, errorReplies, loaded, grown := cs.out, len(cs.overlay.errorReplies), cs.overlay.loaded, cs.overlay.grown
 	cs.out, r.replies.encoded = r.writer, r.replies.encoded[:0]
 	if cs.tracking != nil {
 		cs.trackKeys(spec, c, cs.session.DB())
@@ -278,7 +283,10 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 	if err := cmp.Or(cs.overlay.failed, cs.declined.outage, r.writer.Flush()); err != nil {
 		s.Abort(err)
 	}
-	s.Allocate(cs.overlay.held - held)
+	if err := r.chargeValues(cs.overlay.loaded - loaded); err != nil {
+		s.Abort(err)
+	}
+	s.Allocate(cs.overlay.grown - grown)
 	d := replyDecoder{s, r.replies.encoded}
 	return d.value(), r.replies.encoded[0] == '-'
 }
