@@ -192,6 +192,9 @@ func (r Report) settings() []string {
 			keys = fmt.Sprintf("zipf %.2f", c.Workload.Zipf)
 		}
 		text := fmt.Sprintf("%s %s keys of %d B, values of %d B", grouped(float64(c.Workload.Keys)), keys, c.Workload.KeySize, c.Workload.ValueSize)
+		if r.Command == "tpcb" {
+			text = grouped(float64(c.Workload.Keys)) + " accounts"
+		}
 		if c.Load.Duration > 0 {
 			text = fmt.Sprintf("%s; %s; warm-up %v, then %v measured", kind, text, c.Load.Warmup, c.Load.Duration)
 		}

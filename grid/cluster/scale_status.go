@@ -37,7 +37,7 @@ func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	r := &scaleReport{s: s, x: control.ScaleOf(s), all: all}
 	r.Status = scale.Status{Settled: true, WantedCopies: s.Copies, Settings: r.settings(), Moved: r.x.Moved, Copies: []scale.Copy{}, Plan: []scale.Step{}, Notes: []string{}}
 	if !agreed {
-		r.troublef("the control group has no leader: nothing can change until most of %v run (if they are gone for good, start cold from the stores: docs/scale.md)", s.Voters())
+		r.troublef("the control group has no leader: nothing can change until most of %v run and have elected one (if this lasts, spacegrid doctor says what to do)", s.Voters())
 	}
 	if s.Level < space.LevelManaged {
 		r.notef("losses are not repaired and partitions do not move before the upgrade is finished (spacegrid upgrade status)")

@@ -24,6 +24,10 @@ wrong after a run.`,
   spacegrid bench tpcb --via spacegrid,quorum --scale 1 --callers 64 --delay 20ms`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			// The library reads zero as the default, which would hide a mistake here.
+			if min(cfg.Scale, cfg.Accounts, cfg.Callers, cfg.Connections, cfg.Members, cfg.Runs) <= 0 || min(cfg.Load.Duration, cfg.Load.Warmup) <= 0 || groups < 0 {
+				return errors.New("--scale, --accounts, --callers, --connections, --members, --runs, --duration and --warmup must be above 0, and --groups at least 0")
+			}
 			var err error
 			if cfg.Start, err = startMembers(); err != nil {
 				return err
