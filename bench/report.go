@@ -234,8 +234,12 @@ func (r Report) ratios(b *strings.Builder) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	verdict := map[bool]string{true: "met", false: "not met"}
 	for _, x := range r.Ratios {
-		fmt.Fprintf(t, "ratio\t%s\t%s %s/s\t%s %s/s\t%.2f ×\tat least %.2f ×\t%s\n",
-			x.Name, x.Target, rateText(x.Ours), x.Peer, rateText(x.Theirs), x.Ratio, x.AtLeast, verdict[x.Met])
+		goal := "-\t-" // some ratios are only for information
+		if x.AtLeast > 0 {
+			goal = fmt.Sprintf("at least %.2f ×\t%s", x.AtLeast, verdict[x.Met])
+		}
+		fmt.Fprintf(t, "ratio\t%s\t%s %s/s\t%s %s/s\t%.2f ×\t%s\n",
+			x.Name, x.Target, rateText(x.Ours), x.Peer, rateText(x.Theirs), x.Ratio, goal)
 	}
 	for _, x := range r.Limits {
 		fmt.Fprintf(t, "limit\t%s\t\t\t%s %s\tat most %s %s\t%s\n", x.Name, rateText(x.Ours), x.Unit, rateText(x.AtMost), x.Unit, verdict[x.Met])

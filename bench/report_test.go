@@ -46,6 +46,19 @@ func sample() Report {
 	return r
 }
 
+// A ratio without a goal is printed without a verdict.
+func TestRatioWithoutGoal(t *testing.T) {
+	r := sample()
+	r.Ratios = []Ratio{newRatio(r.Cells[0], r.Cells[1], 0)}
+	var text bytes.Buffer
+	if err := r.WriteText(&text); err != nil {
+		t.Fatal(err)
+	}
+	if got := text.String(); !strings.Contains(got, "1.68 ×") || strings.Contains(got, "at least") || strings.Contains(got, " met") {
+		t.Errorf("the report is:\n%s", got)
+	}
+}
+
 // A report reads as in its golden files, for people and for programs: a line
 // that is lost stands beside one that is won, and only JSON begins with a brace.
 func TestReportGolden(t *testing.T) {
