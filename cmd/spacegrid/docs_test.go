@@ -44,7 +44,7 @@ func TestPostgresPage(t *testing.T) {
 	if out, err := setup.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	tryPage(t, "postgres.md", 5, "SHOP_DSN="+dsn)
+	tryPage(t, "postgres.md", 4, "SHOP_DSN="+dsn)
 }
 
 // tryPage runs the marked commands of a page against one member, as one script, and

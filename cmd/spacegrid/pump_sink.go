@@ -133,7 +133,7 @@ Existing rows in a table are not deleted. The command waits up to 3 seconds for 
 of these kinds to start, and warns about such rows and about anything that blocks the
 sink.
 
-See docs/postgres.md, docs/writers.md, docs/kafka.md and docs/nats.md for all settings.`,
+See docs/sinks.md, docs/postgres.md, docs/kafka.md and docs/nats.md for all settings.`,
 		Example: `  spacegrid sink add pg --kind postgres --required --config @pg.yaml
   spacegrid sink add orders --kind postgres --space orders --space customers --config @orders.yaml`,
 		Args: cobra.ExactArgs(1),

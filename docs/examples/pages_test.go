@@ -113,6 +113,18 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
+// The index lists every page of the manual, so the navigation of the site does too.
+func TestIndexListsEveryPage(t *testing.T) {
+	docs := filepath.Join(root, "docs") + string(filepath.Separator)
+	index := read(t, docs+"README.md")
+	for name := range pages(t) {
+		page, inManual := strings.CutPrefix(name, docs)
+		if inManual && page != "README.md" && !strings.Contains(index, "]("+filepath.ToSlash(page)+")") {
+			t.Errorf("docs/README.md does not list %s", page)
+		}
+	}
+}
+
 // hasHeading looks for a heading by the name that GitHub gives it in addresses.
 func hasHeading(text, slug string) bool {
 	for _, found := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {

@@ -27,11 +27,8 @@ var differences = []struct{ page, commands string }{
 // Every known difference from Redis is one, and the manual names it. With -v they are
 // printed.
 func TestDifferencesFromRedis(t *testing.T) {
-	page, err := os.ReadFile(pagePath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"structures", "redis-geo-hyperloglog"} {
+	var page []byte
+	for _, name := range []string{"redis", "structures"} {
 		more, err := os.ReadFile("../../docs/" + name + ".md")
 		if page = append(page, more...); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ const (
 )
 
 // spaceSyntax holds the syntax of each SPACE command, as shown in errors, COMMAND DOCS and
-// docs/redis.md. A newline marks where the page wraps the line.
+// docs/redis-commands.md. A newline marks where the page wraps the line.
 var spaceSyntax = map[string][]string{
 	"space.ack":       {"space key token"},
 	"space.aggregate": {"space " + filterSyntax + " [BY path] ... [COLUMN text] ...\n[HAVING condition] [ORDER name] ... [LIMIT n] [LOCAL | CONSISTENT] [ARCHIVE]"},

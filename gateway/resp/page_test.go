@@ -15,11 +15,11 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-const pagePath = "../../docs/redis.md"
+const pagePath = "../../docs/redis-commands.md"
 
-var update = flag.Bool("update", false, "write the table of commands into docs/redis.md")
+var update = flag.Bool("update", false, "write the table of commands into docs/redis-commands.md")
 
-// docs/redis.md lists the commands that there are. Its table is made here:
+// docs/redis-commands.md lists the commands that there are. Its table is made here:
 //
 //	go test ./gateway/resp -run TestPageListsTheCommands -update
 func TestPageListsTheCommands(t *testing.T) {

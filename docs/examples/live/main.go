@@ -1,4 +1,4 @@
-// Command live is the program of docs/live.md.
+// Command live is the program of docs/javascript.md.
 package main
 
 import (

@@ -21,9 +21,8 @@ func (m *machine) checkJavaScript(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("testdata")))
 	base := portBase(t)
-	for _, b := range block.FindAllStringSubmatch(withPorts(m.page(t, "javascript.md"), base), -1) {
-		must(t, os.WriteFile(filepath.Join(dir, "counter.mjs"), []byte(b[3]), 0o600))
-	}
+	counter := block.FindStringSubmatch(withPorts(m.page(t, "javascript.md"), base))[3] // the page's first example
+	must(t, os.WriteFile(filepath.Join(dir, "counter.mjs"), []byte(counter), 0o600))
 	m.run(t, dir, withPorts(`
 		for i in 0 1 2; do
 			spacegrid serve --name m$i --expect 3 --partitions 12 --port-base $((7400 + 10 * i)) --join 127.0.0.1:7403,127.0.0.1:7413 --log-level error &

@@ -78,7 +78,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")
 	p.StringVar(&f.Config.RESP, "resp", "", "address for Redis clients (default from --port-base; - for none)")
 	p.IntVar(&f.respPerHost, "resp-per-host", 0, "most Redis connections from one address other than loopback; raise it behind a TCP load balancer (default 256)")
-	p.BoolVar(&f.atomicMSET, "atomic-mset", false, "run an MSET over several partitions as a transaction: atomic, but slower and limited to 1,024 keys and 1 MiB")
+	p.BoolVar(&f.atomicMSET, "atomic-mset", false, "run an MSET over several partitions as a transaction: atomic, but slower and with the limits of MULTI")
 	p.StringSliceVar(&f.masterNames, "sentinel-name", nil, "names under which SENTINEL MASTERS lists the grid, for clients such as redis-py (default mymaster)")
 	p.StringVar(&f.Config.HTTP, "http", "", "address for HTTP and WebSocket (default from --port-base; - for none)")
 	p.StringVar(&f.Config.Listen, "listen", "", "address for members and remote clients (default from --port-base)")

@@ -21,7 +21,7 @@ import (
 // The commands of the manual lead from pgbench's unaltered tables to a first read.
 func TestManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/readers-postgres.md")
+	page, err := os.ReadFile("../../../../docs/readers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
