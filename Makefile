@@ -19,7 +19,7 @@ FUZZBUDGET ?= 150# seconds for all of them; targets get less when there are many
 ARGS       ?=# extra arguments for targets that run a program, such as demo and bench
 
 .DEFAULT_GOAL := help
-.PHONY: help build bin/spacegrid install test proof race race-smoke race-build fuzz lint fmt format vet verify rules readme demo bench ci clean
+.PHONY: help build bin/spacegrid install test proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z\/-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -101,6 +101,15 @@ rules: ## check the import rules and the rest of internal/proof/lint
 
 readme: ## run the commands shown in README.md and in docs
 	@for page in README.md $$(grep -rl '^<!-- ci -->' docs); do .ci/readme $$page || exit 1; done
+
+site: bin/site-tools/installed ## render the manual, with search, into bin/site
+	PYTHONDONTWRITEBYTECODE=1 bin/site-tools/bin/mkdocs build --config-file tools/site/mkdocs.yml
+	@echo "to read it: python3 -m http.server --bind 127.0.0.1 --directory bin/site"
+
+bin/site-tools/installed: tools/site/requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet --disable-pip-version-check --no-deps --requirement $<
+	touch $@
 
 demo: ## run the demonstration
 	$(COMMAND) demo $(ARGS)
