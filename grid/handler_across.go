@@ -186,7 +186,7 @@ func (tx *Tx) dropWrites() {
 func acrossError(err error) error {
 	_, refused := errors.AsType[*HandlerError](err)
 	switch {
-	case err == nil, refused:
+	case err == nil, refused, rpc.IsNoRoom(err):
 		return err
 	case errors.Is(err, ErrIndeterminate):
 		return fmt.Errorf("%w: %s", ErrIndeterminate, err.Error())

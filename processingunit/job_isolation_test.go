@@ -243,6 +243,16 @@ func TestAFullQueueIsAnAlarm(t *testing.T) {
 			_, err = queue.Write(ctx, counter{Name: fmt.Sprintf("%0500d", i)})
 		}
 		wantError(t, err, space.ErrFull)
+		u := processingunit.New("auctions")
+		write := func(_ context.Context, tx *grid.Tx, e jobEdit) (bool, error) { return true, e.run(tx, queue) }
+		editJob.Handle(u, write)
+		editJobAcross.HandleAcross(u, write)
+		wantError(t, u.Deploy(ctx, m), nil)
+		for _, method := range []processingunit.Method[jobEdit, bool]{editJob, editJobAcross} {
+			if _, err := method.Call(ctx, c.Dial(), jobEdit{Key: "k", Steps: "write"}); !errors.Is(err, space.ErrFull) || errors.Is(err, grid.ErrUnavailable) {
+				t.Errorf("method %s: %v", method.Name, err)
+			}
+		}
 		if v := freshView(t, m); !strings.Contains(alarmText(v, "space-filling"), "noeviction") || !strings.Contains(fmt.Sprint(v.Alarms), "space alter jobs --memory-limit") {
 			t.Errorf("the alarms are %v", v.Alarms)
 		}

@@ -70,7 +70,7 @@ func (d *Definition) distributionProblem() string {
 	case d.Mode == Partitioned && d.MaxSize != 0:
 		return "only a replicated or eventual space has a maximum size; a partitioned one can have a memory limit"
 	case d.Mode != Partitioned && d.MemoryLimit != 0:
-		return "a " + d.Mode.String() + " space is held in memory whole, so it has no memory limit: give it a maximum size"
+		return "a space of mode " + d.Mode.String() + " is held in memory whole, so it has no memory limit: give it a maximum size"
 	case d.Mode != Eventual && (d.OfflineFor != 0 || d.Collisions != 0 || d.Origins != 0):
 		return "only an eventual space is served offline and has collisions"
 	case d.Mode == Eventual && (d.Group != "" || d.ClaimLease != 0 || d.MaxAttempts != 0 || d.DeadLetter != 0):

@@ -145,7 +145,7 @@ func (c Code) Err() error {
 	case CodeFenced:
 		return &Error{Code: c, Hint: "the claim ended before this; another worker may have the entry: abandon the work"}
 	case CodeClaimed:
-		return &Error{Code: c, Hint: "wait for the holder to acknowledge it, or for the claim's lease to end"}
+		return &Error{Code: c, Hint: "wait for the holder to acknowledge it, or for the claim's lease to end; move or cancel a delayed job with spacegrid jobs"}
 	case CodeLocked, CodeTrimmed:
 		return &Error{Code: c, Hint: "run the transaction again"}
 	case CodeArchived:

@@ -87,7 +87,7 @@ func (d *Definition) evictionProblem() string {
 	case d.Evict == EvictToArchive:
 		return ""
 	case d.Mode != Partitioned:
-		return "a " + d.Mode.String() + " space is held in memory whole, so it has no eviction policy: give it a lease and a maximum size"
+		return "a space of mode " + d.Mode.String() + " is held in memory whole, so it has no eviction policy: give it a lease and a maximum size"
 	case strings.HasPrefix(d.Name, "spacegrid."):
 		return "the grid's own spaces have no eviction policy"
 	}

@@ -69,7 +69,7 @@ func Kinds() []Kind {
 		{"space-filling", false, 15 * minute, "A space is near the size at which it refuses writes", spacesFilling},
 		{"jobs-dead", false, minute, "A queue has jobs that are out of attempts", jobsDead},
 		{"jobs-old", false, 5 * minute, "Jobs of a queue are not being claimed in time", jobsOld},
-		{"queue-unfit", false, minute, "The settings of a queue keep its jobs from running, or delete them", queueUnfit},
+		{"queue-unfit", false, minute, "A queue is missing, or its settings stop or delete its jobs", queueUnfit},
 		{"schedule-late", false, 5 * minute, "A scheduled run keeps failing, or no process runs it", scheduleLate},
 		{"unit-unready", false, 5 * minute, "An instance of a unit takes no calls, or a member is slow to deploy it", unitUnready},
 		unitKind("unit-outdated", "An update has left instances on another version",
