@@ -113,6 +113,41 @@ func (a *Account) Update(b []byte) error {
 func (a *Account) ForNewCluster(moment string, point Point) ([]byte, error) {
 	var id [16]byte
 	rand.Read(id[:])
+	a.fields.set("cluster", hex.EncodeToString(id[:]))
+	pending := a.detach(point, true)
+	return a.restored("", moment, func(backups []jsonObject) []jsonObject { return withPending(paused(backups), pending) })
+}
+
+// Promoted describes the promotion of a standby site.
+type Promoted struct {
+	Site       string
+	Generation uint64
+	Fork       Point
+	Planned    bool
+}
+
+// ForPromotion returns the account of a promoted site, for any members. The cluster keeps its identity, so clients continue as
+// after a cold start. The backup with a site goes on in the new generation. Unless the promotion is planned, sinks, readers and
+// other backups are paused, because the old site may still be using their databases and storage.
+func (a *Account) ForPromotion(p Promoted) ([]byte, error) {
+	pending := a.detach(p.Fork, !p.Planned)
+	return a.restored("", fmt.Sprintf("generation %d", p.Generation), func(backups []jsonObject) []jsonObject {
+		for _, b := range backups {
+			if b["site"] != nil {
+				b.set("site", p.Site)
+				b.set("generation", p.Generation)
+				b.set("paused", false)
+			} else if !p.Planned {
+				b.set("paused", true)
+			}
+		}
+		return withPending(backups, pending)
+	})
+}
+
+// detach sets the spaces to those of the log, and returns what must wait for the new cluster: all sinks until they have caught
+// up, and with pause also the readers. It then pauses the sinks too.
+func (a *Account) detach(point Point, pause bool) *Pending {
 	spaces := make([][]byte, len(a.spaces))
 	for i := range spaces {
 		spaces[i] = space.AppendDefinition(nil, &a.spaces[i])
@@ -121,30 +156,53 @@ func (a *Account) ForNewCluster(moment string, point Point) ([]byte, error) {
 	for _, sink := range a.known.Sinks {
 		var id space.SinkID
 		if sink["kind"] != nil && json.Unmarshal(sink["id"], &id) == nil { // the members' stores have no kind
-			sink.set("paused", true)
-			pending.Sinks[id] = ""
+			if pending.Sinks[id] = ""; pause {
+				sink.set("paused", true)
+			}
 		}
 	}
 	for _, r := range a.known.Readers {
-		if r.Sink == 0 {
+		if r.Sink == 0 && pause {
 			pending.Readers = append(pending.Readers, r.Number)
 		}
 	}
-	a.fields.set("cluster", hex.EncodeToString(id[:]))
 	a.fields.set("spaces", spaces)
 	a.fields.set("last_space", a.known.LastSpace)
 	a.fields.set("sinks", a.known.Sinks)
-	return a.restored("", moment, pending)
+	return pending
 }
 
-// restored returns the account for the store of a member, or for any members if member is "". pending may be nil.
-func (a *Account) restored(member, moment string, pending *Pending) ([]byte, error) {
+// paused pauses backups, and takes their sites away: a restored grid is no primary, and is not replaced by one.
+func paused(backups []jsonObject) []jsonObject {
+	for _, b := range backups {
+		b.set("paused", true)
+		delete(b, "site")
+		delete(b, "generation")
+		delete(b, "max_lag_ns")
+	}
+	return backups
+}
+
+// withPending replaces what was pending in a list of backups: see schedule.Settings.
+func withPending(backups []jsonObject, pending *Pending) []jsonObject {
+	backups = slices.DeleteFunc(backups, func(b jsonObject) bool { return b["pending"] != nil })
+	if pending.IsEmpty() {
+		return backups
+	}
+	last := jsonObject{}
+	last.set("paused", true)
+	last.set("pending", pending)
+	return append(backups, last)
+}
+
+// restored returns the account for the store of a member, or for any members if member is "".
+func (a *Account) restored(member, moment string, edit func(backups []jsonObject) []jsonObject) ([]byte, error) {
 	if member == "" {
 		delete(a.fields, "members")
 	}
 	a.fields.set("owner", member)
 	a.fields.set("moment", moment)
-	if err := a.pauseBackups(pending); err != nil {
+	if err := a.editBackups(edit); err != nil {
 		return nil, damaged("the grid's settings do not read")
 	}
 	b, err := json.Marshal(a.fields)
@@ -154,9 +212,8 @@ func (a *Account) restored(member, moment string, pending *Pending) ([]byte, err
 	return b, nil
 }
 
-// pauseBackups edits the scheduled backups, which are JSON inside the JSON of the settings. Unless pending is nil, it replaces
-// what was pending: see schedule.Settings.
-func (a *Account) pauseBackups(pending *Pending) error {
+// editBackups edits the scheduled backups, which are JSON inside the JSON of the settings.
+func (a *Account) editBackups(edit func([]jsonObject) []jsonObject) error {
 	var settings jsonObject
 	var text string
 	var backups []jsonObject
@@ -172,19 +229,7 @@ func (a *Account) pauseBackups(pending *Pending) error {
 	if err := json.Unmarshal([]byte(text), &backups); err != nil {
 		return err
 	}
-	if pending != nil {
-		backups = slices.DeleteFunc(backups, func(b jsonObject) bool { return b["pending"] != nil })
-		if !pending.IsEmpty() {
-			backups = append(backups, jsonObject{})
-			backups[len(backups)-1].set("pending", pending)
-		}
-	}
-	for _, b := range backups {
-		if b != nil {
-			b.set("paused", true)
-		}
-	}
-	settings.set("backups", backups)
+	settings.set("backups", edit(slices.DeleteFunc(backups, func(b jsonObject) bool { return b == nil })))
 	settings.set("backups", string(settings["backups"]))
 	a.fields.set("settings", settings)
 	a.fields.set("settings", string(a.fields["settings"]))

@@ -34,7 +34,7 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 	if err := x.read(ctx, r); err != nil {
 		return err
 	}
-	account, err := x.account.restored(member, x.header.Moment, nil)
+	account, err := x.account.restored(member, x.header.Moment, paused)
 	if err == nil {
 		err = s.SetMeta(store.MetaClocks, x.clocks)
 	}
@@ -49,6 +49,29 @@ func Load(ctx context.Context, r io.Reader, s *store.Store) (*Account, error) {
 	x := restorer{store: s}
 	err := x.read(ctx, r)
 	return x.account, err
+}
+
+// Unfinished is the account of a store while a backup is restored into it. It names no cluster.
+const Unfinished = "{}"
+
+// Discard marks a store as Unfinished, and removes its partitions.
+func Discard(s *store.Store) error {
+	if err := s.SetMeta(store.MetaCluster, []byte(Unfinished)); err != nil {
+		return err
+	}
+	n, err := s.Snapshot()
+	if err != nil {
+		return err
+	}
+	var partitions []space.PartitionID
+	err = errors.Join(n.Marks(func(p space.PartitionID, _ store.Mark) error {
+		partitions = append(partitions, p)
+		return nil
+	}), n.Close())
+	for i := 0; err == nil && i < len(partitions); i++ {
+		err = s.Update(func(tx *store.Tx) error { return tx.Drop(partitions[i]) })
+	}
+	return err
 }
 
 // Check reads a backup to its end, and checks the checksums of its frames.

@@ -10,11 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
-
-// restoringAccount is the account of a store while a backup is restored into it. It names no cluster.
-const restoringAccount = "{}"
 
 // errRestoring keeps another member from forming the cluster meanwhile.
 var errRestoring = fmt.Errorf("%w: it is restoring a backup", cluster.ErrUnavailable)
@@ -59,7 +57,7 @@ func (r *record) Restorer() func(context.Context) error {
 	return func(ctx context.Context) error {
 		r.restore.running.Store(true)
 		defer r.restore.running.Store(false)
-		if err := r.store.SetMeta(store.MetaCluster, []byte(restoringAccount)); err != nil {
+		if err := backup.Discard(r.store); err != nil {
 			return err
 		}
 		return errors.Join(r.restore.fill(ctx, r.store), r.discardRestore())
@@ -79,15 +77,11 @@ func (r *record) noteIgnoredRestore(log *slog.Logger) {
 // discardRestore removes the partitions of a restore that failed or was interrupted.
 func (r *record) discardRestore() error {
 	account, err := r.store.Meta(store.MetaCluster)
-	if errors.Is(err, store.ErrNoMeta) || err == nil && string(account) != restoringAccount {
+	if errors.Is(err, store.ErrNoMeta) || err == nil && string(account) != backup.Unfinished {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	positions, err := r.reader.Positions()
-	for i := 0; i < len(positions) && err == nil; i++ {
-		err = r.Forget(positions[i].Partition)
-	}
-	return err
+	return backup.Discard(r.store)
 }

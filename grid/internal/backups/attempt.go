@@ -21,7 +21,9 @@ import (
 
 const (
 	// idleMarkEvery is the interval between marks while nothing changes.
+	// With standby sites it is siteMarkEvery, because their lag is the age of the last mark.
 	idleMarkEvery = time.Minute
+	siteMarkEvery = 5 * time.Second
 	// noSpace is an ID that no space has. A cut of it has positions and no entries, so that writers
 	// copy no pages for it.
 	noSpace space.ID = math.MaxUint32
@@ -83,7 +85,7 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	}
 	head, err := a.repository.Head(ctx)
 	if err == nil {
-		err = a.checkOwner(a.repository, &head, a.def.Name, a.def.TakenFrom)
+		err = a.checkOwner(a.repository, &head, &a.def, a.def.TakenFrom)
 	}
 	if err != nil {
 		return err
@@ -94,6 +96,11 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	known := a.current().spans
 	a.update(func(p *progress) { p.spans, p.loss = head.Spans, head.Loss })
 	a.writer = a.repository.Append(head, a.router.State().Cluster.String(), a.term)
+	primary := repo.Primary{Site: a.def.Site, Generation: a.def.Generation, MaxLag: a.def.MaxLag}
+	if primary.Generation == head.Primary.Generation {
+		primary.Promotion = head.Primary.Promotion
+	}
+	a.writer.SetPrimary(primary)
 	if n := len(known); n > 0 && known[n-1].Last > head.Number {
 		a.noteLoss(head.Spans, "the newest log object")
 	}
@@ -214,7 +221,7 @@ func (a *attempt) wait(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			changed := !slices.Equal(a.writer.Seqs(), a.marked.Seqs) || a.version != a.router.State().Version
-			if changed || a.Wall().Sub(a.marked.At).Abs() >= idleMarkEvery || a.job == nil && a.snapshotDue() {
+			if changed || a.Wall().Sub(a.marked.At).Abs() >= a.idleInterval() || a.job == nil && a.snapshotDue() {
 				return nil
 			}
 			if a.job == nil {
@@ -222,6 +229,13 @@ func (a *attempt) wait(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+func (a *attempt) idleInterval() time.Duration {
+	if a.def.Site != "" {
+		return siteMarkEvery
+	}
+	return idleMarkEvery
 }
 
 func (a *attempt) snapshotDue() bool {

@@ -122,11 +122,31 @@ func (m *Manager) add(ctx context.Context, all []schedule.Definition, def schedu
 	}
 	old := all[i]
 	def.Paused, def.TakenFrom = old.Paused, old.TakenFrom
+	if err := keepSite(all, &old, &def); err != nil {
+		return nil, err
+	}
 	if all[i] = def; def.To == old.To {
 		return all, nil
 	}
 	_, err := m.check(ctx, &def, false)
 	return all, err
+}
+
+// keepSite gives a definition the site and the generation of the one that it replaces, so that only a promotion changes them.
+func keepSite(all []schedule.Definition, old, def *schedule.Definition) error {
+	switch other := slices.IndexFunc(all, func(d schedule.Definition) bool { return d.Site != "" }); {
+	case old.Site != "" && def.Site != "" && def.Site != old.Site:
+		return fmt.Errorf("this grid is site %s (leave out --site)", old.Site)
+	case old.Site != "":
+		def.Site, def.Generation = old.Site, old.Generation
+	case def.Site == "":
+		def.Generation = 0
+	case other >= 0:
+		return fmt.Errorf("the standby sites follow backup %s already (a grid has one such backup)", all[other].Name)
+	default:
+		def.Generation = 1
+	}
+	return nil
 }
 
 // check tests a backup's storage from every member that answers. It returns the other cluster whose backup
@@ -151,7 +171,7 @@ func (m *Manager) check(ctx context.Context, def *schedule.Definition, takeOver 
 	if takenFrom = def.TakenFrom; takeOver {
 		takenFrom = head.Cluster
 	}
-	return takenFrom, m.checkOwner(r, &head, def.Name, takenFrom)
+	return takenFrom, m.checkOwner(r, &head, def, takenFrom)
 }
 
 func (m *Manager) open(url string) (*repo.Repository, error) {
@@ -165,9 +185,12 @@ func (m *Manager) open(url string) (*repo.Repository, error) {
 	return r, nil
 }
 
-// checkOwner refuses a repository that another cluster writes to.
-func (m *Manager) checkOwner(r *repo.Repository, head *repo.Head, name, takenFrom string) error {
-	own := m.router.State()
+// checkOwner refuses a repository that another cluster or another site writes to.
+func (m *Manager) checkOwner(r *repo.Repository, head *repo.Head, def *schedule.Definition, takenFrom string) error {
+	own, name := m.router.State(), def.Name
+	if head.Cluster == own.Cluster.String() && head.Primary.Generation > def.Generation {
+		return &repo.ReplacedError{By: head.Primary}
+	}
 	if head.Number == 0 || head.Cluster == own.Cluster.String() || head.Cluster == takenFrom {
 		return nil
 	}

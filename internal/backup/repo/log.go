@@ -35,6 +35,7 @@ type Head struct {
 	Seqs      []space.Seq `json:"seqs,omitempty"`
 	Mark      *Mark       `json:"mark,omitempty"`
 	Loss      *Loss       `json:"loss,omitempty"`
+	Primary   Primary     `json:"primary,omitzero"`
 }
 
 // Mark is a cut of all partitions at one moment. The log, up to and including the mark's object, has all

@@ -44,21 +44,12 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err != nil {
 		return to, err
 	}
-	x := &replay{store: s}
-	if x.index, err = r.readIndex(ctx, from); err != nil {
+	x, err := r.loadSnapshot(ctx, s, from)
+	if err != nil {
 		return to, err
 	}
-	err = r.readSnapshot(ctx, from, func(in io.Reader) (err error) {
-		x.account, err = backup.Load(ctx, in, s)
-		return err
-	})
-	if err == nil {
-		err = x.begin()
-	}
 	cut := newCutter(x.index, to.UnixNano(), x.add)
-	if err == nil {
-		err = r.cutLog(ctx, cut, span, from, func(h *Head) error { return x.passed(ctx, h, to) })
-	}
+	err = r.cutLog(ctx, cut, span, from, func(h *Head) error { return x.passed(ctx, h, to) })
 	if err == nil {
 		err = errors.Join(x.flush(ctx), x.updateAccount())
 	}
@@ -71,7 +62,27 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	case o.Now != nil:
 		now = o.Now()
 	}
-	return to, x.end(backup.Point{Cluster: head.Cluster, Head: head.Number, At: to}, forksOf(cut, x.index), now)
+	account, err := x.account.ForNewCluster(to.UTC().Format(TimeFormat), backup.Point{Cluster: head.Cluster, Head: head.Number, At: to})
+	if err != nil {
+		return to, err
+	}
+	return to, x.end(account, forksOf(cut, x.index), now)
+}
+
+// loadSnapshot fills an empty store with a snapshot.
+func (r *Repository) loadSnapshot(ctx context.Context, s *store.Store, from Snapshot) (x *replay, err error) {
+	x = &replay{store: s}
+	if x.index, err = r.readIndex(ctx, from); err != nil {
+		return nil, err
+	}
+	err = r.readSnapshot(ctx, from, func(in io.Reader) (err error) {
+		x.account, err = backup.Load(ctx, in, s)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return x, x.begin()
 }
 
 // cutLog passes the log objects after a snapshot to a cutter until its time is reached, and finishes it. It calls passed
@@ -180,14 +191,15 @@ func (x *replay) updateAccount() error {
 			return err
 		}
 	}
-	if x.latest == nil {
+	latest := x.latest
+	if x.altered, x.latest = nil, nil; latest == nil {
 		return nil
 	}
-	return x.account.Update(x.latest)
+	return x.account.Update(latest)
 }
 
 // end gives the partitions their final positions, moves their clocks on to now, and writes the account.
-func (x *replay) end(point backup.Point, forks []Fork, now time.Time) error {
+func (x *replay) end(account []byte, forks []Fork, now time.Time) error {
 	for p, info := range x.index {
 		s, at := &x.next[p], forks[p].Position()
 		s.History, s.Through = at.History, at.Seq
@@ -195,11 +207,7 @@ func (x *replay) end(point backup.Point, forks []Fork, now time.Time) error {
 			s.Clock = max(s.Clock, space.Time(now.UnixNano()-info.Zero))
 		}
 	}
-	account, err := x.account.ForNewCluster(point.At.UTC().Format(TimeFormat), point)
-	if err == nil {
-		err = x.setMarks()
-	}
-	if err != nil {
+	if err := x.setMarks(); err != nil {
 		return err
 	}
 	return x.store.SetMeta(store.MetaCluster, account)

@@ -46,6 +46,11 @@ type Definition struct {
 	Paused   bool          `json:"paused"`
 	// TakenFrom is another cluster whose backup this one may continue.
 	TakenFrom string `json:"taken_from,omitempty"`
+	// Site is set if standby sites follow the backup, and names this one. At most one backup of a grid has a site.
+	// Generation is the one in which it is the primary, and MaxLag that of repo.Primary.
+	Site       string        `json:"site,omitempty"`
+	Generation uint64        `json:"generation,omitempty"`
+	MaxLag     time.Duration `json:"max_lag_ns,omitempty"`
 }
 
 // Complete fills in the defaults, and reports what is wrong. It does not look into To.
@@ -54,6 +59,8 @@ func (d *Definition) Complete() error {
 	switch {
 	case (&space.Definition{Name: d.Name}).Validate() != nil:
 		return fmt.Errorf("the name of a backup has 1 to %d letters, digits, '_', '-' or '.', and begins with a letter or digit", space.MaxNameBytes)
+	case d.Site != "" && CheckSite(d.Site) != nil:
+		return CheckSite(d.Site)
 	case d.To == "" || len(d.To) > maxURLBytes:
 		return fmt.Errorf("a backup needs a URL of at most %d bytes to write to", maxURLBytes)
 	case d.Interval < minInterval || d.Interval > maxInterval:
@@ -63,6 +70,14 @@ func (d *Definition) Complete() error {
 	case d.Keep/d.Every > MaxSnapshots/2:
 		return fmt.Errorf("a snapshot every %s, kept for %s, makes more than %d (take fewer, or keep them for less time)",
 			FormatDuration(d.Every), FormatDuration(d.Keep), MaxSnapshots/2)
+	}
+	return nil
+}
+
+// CheckSite reports what is wrong with the name of a site.
+func CheckSite(name string) error {
+	if (&space.Definition{Name: name}).Validate() != nil {
+		return fmt.Errorf("the name of a site has 1 to %d letters, digits, '_', '-' or '.', and begins with a letter or digit", space.MaxNameBytes)
 	}
 	return nil
 }

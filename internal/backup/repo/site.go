@@ -1,0 +1,93 @@
+package repo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/backup"
+)
+
+// promoteTries limits how often a promotion loses its number to an object of the old primary.
+const promoteTries = 100
+
+// ErrNoSite means that a backup was added without a site, so its grid would not notice a promotion.
+var ErrNoSite = errors.New("backup: the backup has no site (at the primary, repeat spacegrid backup add with --site NAME)")
+
+// Primary names the site that may write the log, and serve clients. It is zero for a backup without sites.
+type Primary struct {
+	Site string `json:"site"`
+	// Generation rises by one with each promotion. It alone tells whether a site has been replaced, since sites take turns.
+	Generation uint64 `json:"generation"`
+	// MaxLag is how long the primary goes on without storing an object. With 0 it has no limit.
+	MaxLag time.Duration `json:"max_lag_ns,omitempty"`
+	// Promotion began the generation. It is zero in the first.
+	Promotion Promotion `json:"promotion,omitzero"`
+}
+
+// Promotion is the change from one primary to the next.
+type Promotion struct {
+	From string `json:"from"`
+	// Fork is the state that the new primary begins with. Its Head is the object that records the promotion.
+	Fork backup.Point `json:"fork"`
+	// Planned says that the old primary has stopped serving before the fork, so that nothing is lost.
+	Planned bool `json:"planned,omitempty"`
+}
+
+// ReplacedError says that a log has a later generation than the caller expects.
+type ReplacedError struct{ By Primary }
+
+func (e *ReplacedError) Error() string {
+	return fmt.Sprintf("backup: site %s has been promoted, and is the primary in generation %d", e.By.Site, e.By.Generation)
+}
+
+// Promote makes a site the primary that follows a generation, and returns the head that says so. One conditional put decides
+// between concurrent promotions and fences the old writer. The loser gets a *ReplacedError. If the site is already the
+// primary of the next generation, Promote succeeds without a put, so it can be repeated after any error.
+func (r *Repository) Promote(ctx context.Context, site string, generation uint64) (Head, error) {
+	for try := 1; ; try++ {
+		head, err := r.Head(ctx)
+		switch now := head.Primary; {
+		case err != nil:
+			return head, err
+		case len(head.Spans.Restorable()) == 0:
+			return head, fmt.Errorf("%w in %s (check the URL)", ErrNoBackup, r.Place)
+		case now.Site == "":
+			return head, ErrNoSite
+		case now.Site == site && now.Generation <= generation+1:
+			return head, nil
+		case now.Generation != generation:
+			return head, &ReplacedError{now}
+		}
+		w := r.Append(head, head.Cluster, head.Term)
+		if err = w.Promote(ctx, site, false); !errors.Is(err, fs.ErrExist) || try == promoteTries {
+			return w.head, err
+		}
+	}
+}
+
+// Primary returns the site in whose name the writer appends.
+func (w *Writer) Primary() Primary { return w.head.Primary }
+
+// SetPrimary names the writer's site in the next objects.
+func (w *Writer) SetPrimary(p Primary) { w.head.Primary = p }
+
+// Promote ends the log of this generation at its last mark, and hands it to another site. The catalog must have a snapshot.
+// Discard the writer afterwards.
+func (w *Writer) Promote(ctx context.Context, site string, planned bool) error {
+	old, spans := w.head.Primary, w.head.Spans.Restorable()
+	fork := backup.Point{Cluster: w.head.Cluster, Head: w.head.Number + 1, At: spans[len(spans)-1].Until}
+	w.head.Primary = Primary{Site: site, Generation: old.Generation + 1, MaxLag: old.MaxLag, Promotion: Promotion{From: old.Site, Fork: fork, Planned: planned}}
+	if w.head.Spans.Open() == nil {
+		return w.commit(ctx, nil)
+	}
+	return w.End(ctx, "site "+site+" was promoted", nil)
+}
+
+// Begun reports whether the primary has made a state of its own restorable.
+func (h *Head) Begun() bool {
+	spans := h.Spans.Restorable()
+	return len(spans) > 0 && spans[len(spans)-1].Last > h.Primary.Promotion.Fork.Head
+}
