@@ -5,11 +5,14 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // localOp is an operation of a batch on an eventual space. It runs in this process, on the space's
@@ -73,13 +76,39 @@ func (b *Batch) runLocalOps(ctx context.Context, joint bool) bool {
 			l.err = checkOutsideWrite(run)
 		}
 		if l.err == nil {
-			l.result, l.err = l.view.Do(ctx, &l.op, l.expected)
+			l.result, l.err = b.g.doLocal(ctx, l)
 		}
 		if l.err == nil && opWrites(l.op) {
 			dispatch.NoteWrite(ctx)
 		}
 	}
 	return true
+}
+
+// doLocal runs an operation on its view. A member of a sealed site refuses it, since its pending writes stay behind.
+func (g *Grid) doLocal(ctx context.Context, l *localOp) (space.Result, error) {
+	if g.seal == nil || g.seal.State() == nil {
+		return l.view.Do(ctx, &l.op, l.expected)
+	}
+	if err := g.awaitUnsealed(ctx); err != nil {
+		return space.Result{}, err
+	}
+	result, err := l.view.Do(ctx, &l.op, l.expected)
+	if err == nil && opWrites(l.op) {
+		err = rpc.SealedAfter(g.seal.State().Refusal(seal.Request))
+	}
+	return result, err
+}
+
+// awaitUnsealed waits out a refusal that may pass, for as long as a router would retry.
+func (g *Grid) awaitUnsealed(ctx context.Context) error {
+	if refusal := g.seal.State().Refusal(seal.Request); refusal == nil || refusal.Final {
+		return rpc.Sealed(refusal)
+	}
+	ctx, cancel := router.Bounded(ctx)
+	defer cancel()
+	_ = g.seal.Await(ctx) // the refusal says more
+	return rpc.Sealed(g.seal.State().Refusal(seal.Request))
 }
 
 // checkLocalOps returns the first refusal of an operation on an eventual space.

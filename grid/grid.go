@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // Grid is a handle to a grid, either through a member embedded in this process or as a client of a
@@ -29,6 +30,7 @@ type Grid struct {
 	unguarded *cluster.Router // the router without its decorators
 	gate      *access.Gate    // nil: the grid is open
 	node      *cluster.Node   // nil: remote
+	seal      *seal.Gate      // nil: remote
 	remote    *handle.Remote  // nil on a member
 	// handle runs the operations that package client has too.
 	handle handle.Handle

@@ -57,6 +57,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if guard := m.Node.Guard(); guard != nil {
 		g.router, g.gate = guard, guard.Gate()
 	}
+	g.seal = &m.Node.Monitor().Seal
 	g.views, g.snapshots = m.Node.Views(), cluster.NewSnapshots(g.unguarded, g.node)
 	g.host.SetDispatcher(m.Node.Dispatcher())
 	g.host.SetPubSub(m.Node.PubSub())
@@ -66,7 +67,9 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})
-	m.StartBackups(backups.Config{Open: c.Backups.Open, OpenRestored: c.Backups.OpenRestored, Snapshots: g.snapshots, Wall: g.Wall, Logger: c.Logger})
+	m.StartBackups(backups.Config{
+		Open: c.Backups.Open, OpenRestored: c.Backups.OpenRestored, Snapshots: g.snapshots, FlushSink: g.FlushSink, Wall: g.Wall, Logger: c.Logger,
+	})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {
 			return nil, errors.Join(err, g.Close())

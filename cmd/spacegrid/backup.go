@@ -94,6 +94,8 @@ describes the URL.`,
 	c.Flags().Var(daysFlag{&def.Every}, "every", "time between two full snapshots")
 	c.Flags().Var(daysFlag{&def.Keep}, "keep", "how far back a restore can go")
 	c.Flags().Var(daysFlag{&def.Interval}, "interval", "time between two uploads of changes, and so about the most that a restore loses")
+	c.Flags().StringVar(&def.Site, "site", "", "name of this site, which lets standby sites follow the backup; see spacegrid site --help")
+	c.Flags().DurationVar(&def.MaxLag, "max-lag", 0, "with a site: refuse requests when nothing has been stored for this long, so that two sites never serve (default: serve on)")
 	return c
 }
 

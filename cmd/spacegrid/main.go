@@ -75,7 +75,7 @@ Try it:
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
-	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.recoverCommand())
+	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.siteCommand(), a.recoverCommand())
 	cli.ExplainArgs(root)
 	return root
 }

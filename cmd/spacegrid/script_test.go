@@ -70,6 +70,7 @@ const portsPerMember = 4
 //	postgres stop|restart       ends that server in good order, and brings it back
 //	postgres save|restore       copies the files of that server while it is stopped, and puts them back
 //	postgres query SQL          writes the first column of the rows to stdout
+//	probe STATUS ADDR PATH      repeats a GET until it gets STATUS, and writes the body to stdout
 //	stored FOLDER               writes what a store holds that nobody has open
 //	until PATTERN spacegrid ARGS…
 //	                            repeats a command line until it writes PATTERN
@@ -99,7 +100,7 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"alone": scriptAlone, "exits": scriptExits, "ready": scriptReady, "until": scriptUntil, "disk": scriptDisk, "goredis": scriptGoRedis,
-			"postgres": scriptPostgres, "stored": scriptStored,
+			"postgres": scriptPostgres, "stored": scriptStored, "probe": scriptProbe,
 		},
 		Condition: func(name string) (bool, error) {
 			if name == "mounts" {

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // Error replies that clients match on.
@@ -33,6 +34,7 @@ const (
 func errorText(err error) string {
 	var refused *space.Error
 	var condition *form.ConditionError
+	var sealed *seal.Error
 	switch {
 	case errors.Is(err, grid.ErrIndeterminate):
 		return textIndeterminate
@@ -48,6 +50,8 @@ func errorText(err error) string {
 		return "UNAVAILABLE The row is not in memory, and its database does not answer. The command had no effect."
 	case errors.Is(err, snapshot.ErrLost):
 		return "TRYAGAIN The snapshot that the command was reading was lost. The command had no effect."
+	case errors.As(err, &sealed):
+		return "CLUSTERDOWN The " + sealed.Why + ". The command had no effect."
 	case errors.Is(err, grid.ErrUnavailable):
 		return textUnavailable
 	case errors.Is(err, grid.ErrCrossPartition):

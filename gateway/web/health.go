@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // readyTimeout bounds the checks of /readyz, so that a load balancer that asks
@@ -94,12 +95,31 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) error {
 // readyz says whether requests should be sent here. ?verbose lists the checks,
 // ?exclude=name leaves one out.
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
+	return s.answerChecks(w, r, s.checks())
+}
+
+// primaryz is readyz for a load balancer in front of several sites: it also fails at a site that is sealed.
+func (s *Server) primaryz(w http.ResponseWriter, r *http.Request) error {
+	return s.answerChecks(w, r, append(s.checks(), check{"primary", (*Server).unsealed}))
+}
+
+func (s *Server) unsealed(context.Context) error {
+	if s.monitor == nil {
+		return nil // a worker follows the primary by itself
+	}
+	if refusal := s.monitor.Seal.State().Refusal(seal.Request); refusal != nil {
+		return errors.New(refusal.Why)
+	}
+	return nil
+}
+
+func (s *Server) answerChecks(w http.ResponseWriter, r *http.Request, checks []check) error {
 	ctx, cancel := context.WithTimeout(access.With(r.Context(), nil), readyTimeout) // the member asks itself
 	defer cancel()
 	query := r.URL.Query()
 	var lines strings.Builder
 	status := http.StatusOK
-	for _, c := range s.checks() {
+	for _, c := range checks {
 		if slices.Contains(query["exclude"], c.name) {
 			fmt.Fprintf(&lines, "[ ] %s excluded\n", c.name)
 			continue

@@ -6,7 +6,7 @@ import "github.com/spacegrid/spacegrid/internal/network/access"
 // rejected. An access level is required on at least some keys of the space in the path; the grid's
 // guard checks the actual keys.
 var routeRights = map[string]access.Right{
-	"GET /healthz": access.Anyone, "GET /readyz": access.Anyone, "GET /openapi.json": access.Anyone,
+	"GET /healthz": access.Anyone, "GET /readyz": access.Anyone, "GET /primaryz": access.Anyone, "GET /openapi.json": access.Anyone,
 	"GET /v1/errors": access.Anyone, "GET /v1/errors/{code}": access.Anyone,
 	"GET /v1/ws": access.Anyone, // a page logs in with its first message
 

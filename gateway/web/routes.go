@@ -35,6 +35,7 @@ func routes() []route {
 	return []route{
 		{"GET", "/healthz", "health", (*Server).healthz, false},
 		{"GET", "/readyz", "health", (*Server).readyz, false},
+		{"GET", "/primaryz", "health", (*Server).primaryz, false},
 		{"GET", "/metrics", "metrics", (*Server).publishMetrics, false},
 		{"GET", "/openapi.json", "describe", (*Server).openapi, false},
 		{"GET", "/v1/errors", "describe", (*Server).listErrors, false},

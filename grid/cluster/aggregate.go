@@ -27,6 +27,9 @@ const (
 )
 
 func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Aggregate) (Aggregated, error) {
+	if err := n.refuseSealed(); err != nil {
+		return Aggregated{}, err
+	}
 	h := n.replicaOf(g)
 	if h == nil {
 		return Aggregated{}, &NotLeaderError{Group: g}

@@ -24,6 +24,9 @@ const (
 )
 
 func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse) (Browsed, error) {
+	if err := n.refuseSealed(); err != nil {
+		return Browsed{}, err
+	}
 	h := n.replicaOf(g)
 	if h == nil {
 		return Browsed{}, &NotLeaderError{Group: g}

@@ -52,14 +52,14 @@ func (n *localNode) storeRefs(sources []Source) (places []storeRef, others []Sou
 			stands[p.ID] = p
 		}
 	}
-	count, base := uint16(len(n.control.State().Table)), n.historyBase()
+	count := uint16(len(n.control.State().Table))
 	for _, src := range sources {
 		at := stands[src.Partition]
 		if !fromEveryStore(src) || at.Position != (space.Position{History: src.History, Seq: src.Seq}) {
 			others = append(others, src)
 			continue
 		}
-		one := storeRef{Partition: src.Partition, Count: count, Origin: at.Position, Epoch: src.Epoch + space.EpochGap, Clock: at.Clock, Base: base}
+		one := storeRef{Partition: src.Partition, Count: count, Origin: at.Position, Epoch: src.Epoch + space.EpochGap, Clock: at.Clock, Base: n.baseAfter(src.Seq)}
 		rand.Read(one.History[:])
 		places = append(places, one)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // historyBase returns the starting seq for a history that may follow a loss of changes: the wall
@@ -18,6 +19,18 @@ func (n *localNode) historyBase() space.Seq {
 		return 0
 	}
 	return space.Seq(max(1, n.cfg.Wall().UnixMicro()))
+}
+
+// promotionGap is more changes than a partition of a replaced site can have made after the fork.
+const promotionGap = 1 << 32
+
+// baseAfter is historyBase for a partition that is loaded at a seq. Once a site has been promoted, the seqs may come from the clock
+// of another site, so this member's clock alone does not keep them rising.
+func (n *localNode) baseAfter(origin space.Seq) space.Seq {
+	if seal.ParseSite(n.control.State().Backups()).Generation > 1 {
+		return max(n.historyBase(), origin+promotionGap)
+	}
+	return n.historyBase()
 }
 
 // emptyBase returns the base for the partitions of g that begin empty: 0 in a new grid, whose

@@ -133,7 +133,7 @@ func (n *localNode) Control(ctx context.Context, c Command) (Reply, error) {
 	if refusal := n.connectors.checkSink(ctx, c); refusal.Code != OK {
 		return refusal, nil
 	}
-	return n.decide(ctx, c)
+	return n.decideUnlessSealed(ctx, c)
 }
 
 // decide proposes a command to the control group, and waits until this member has applied the

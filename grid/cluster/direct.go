@@ -102,7 +102,7 @@ func (d *directAccess) enter(g GroupID) bool {
 	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
 	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
-	if moves || h.serving() != l || writes && (h.restrictsWrites() || h.hotKeys.Urgent()) {
+	if moves || h.serving() != l || !h.n.allowsDirect() || writes && (h.restrictsWrites() || h.hotKeys.Urgent()) {
 		if writes {
 			h.group.Leave()
 		}

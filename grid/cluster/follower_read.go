@@ -19,7 +19,7 @@ const usualReadGroups = 8
 // of them unless the member has a replica of each one's group.
 func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) (rest []*Lookup) {
 	state := n.control.State()
-	if state.Level < space.LevelOperations {
+	if state.Level < space.LevelOperations || n.refuseSealed() != nil {
 		return lookups
 	}
 	replicas, groups := make([]*groupReplica, 0, usualReadGroups), make([]*replica.Group, 0, usualReadGroups)

@@ -268,10 +268,10 @@ func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Tim
 	}
 }
 
-// submit proposes client commands in order and returns their outcomes. Commands that load the
+// submitAdmitted proposes client commands in order and returns their outcomes. Commands that load the
 // archived entries they need go directly before them. A command that still lacks an entry is retried;
 // retries for different partitions run concurrently.
-func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+func (h *groupReplica) submitAdmitted(ctx context.Context, l *leadership, subs []Submission) []Outcome {
 	if len(h.control.State().Readers) > 0 {
 		h.archiver.misses.loadFor(ctx, l, subs)
 	}

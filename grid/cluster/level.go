@@ -227,6 +227,9 @@ func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, er
 		if u.plane.compareControl(ctx); u.plane.controlDiffers() != "" {
 			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.plane.controlDiffers()}, nil
 		}
+		if why := u.standbysHoldBack(ctx, v); why != "" {
+			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: why}, nil
+		}
 		reply, err := u.plane.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
 		if err != nil {
 			return Reply{}, err

@@ -170,7 +170,7 @@ func (c *meteredService) Invoke(ctx context.Context, g GroupID, call Invocation)
 // Usher implements rpc.Usher, and counts the call as Invoke does.
 func (c *meteredService) Usher(ctx context.Context, g GroupID, call *Invocation, answer func(Outcome)) bool {
 	h, l, err := c.n.leading(g)
-	if err != nil {
+	if err != nil || c.n.refuseSealed() != nil {
 		return false
 	}
 	a, err := enterCall(ctx, c.n.monitor.Admission, call, true)

@@ -264,7 +264,7 @@ func newNode(cfg NodeConfig) *localNode {
 	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs}
 	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
 		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
-		replicaOf: n.replicaOf, syncGate: func() { n.security.gate.Sync() },
+		replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },
 	}}
 	return n
 }
@@ -297,6 +297,7 @@ func (n *localNode) open(ctx context.Context) error {
 		return err
 	}
 	n.loadZeros()
+	n.observeSite()
 	n.connectors.start(n)
 	n.startPressureMonitor()
 	n.serve()
@@ -311,6 +312,7 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	n.wg.Go(n.followPeers)
+	n.wg.Go(n.watchSeal)
 	if deploying(&n.cfg) {
 		n.wg.Go(n.announceDeployed)
 	}

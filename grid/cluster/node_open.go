@@ -94,5 +94,6 @@ func (n *localNode) openControl() error {
 func (n *localNode) stateChanged() {
 	n.security.checkSecured(n.control.State())
 	n.finishRecovery(n.control.State())
+	n.observeSite()
 	n.states.Notify()
 }

@@ -243,6 +243,9 @@ func (h *groupReplica) checkModes(p *hostedPartition, ops []space.Op) error {
 func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
+	if err := n.refuseSealed(); err != nil {
+		return nil, err
+	}
 	found, err := n.readAt(ctx, g, level, gets)
 	for i, get := range gets[:len(found)] {
 		n.monitor.Usage.Read(get.Space, get.Key)
@@ -334,7 +337,7 @@ func (n *localNode) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Fou
 // reports whether found is usable.
 func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	h := n.replicaOf(g)
-	if h == nil {
+	if h == nil || n.refuseSealed() != nil {
 		return false
 	}
 	p := h.fsm.partition(get.Partition)
@@ -480,6 +483,9 @@ func (h *groupReplica) confirmLead(ctx context.Context, l *leadership) error {
 }
 
 func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
+	if err := n.refuseSealed(); err != nil {
+		return Matched{}, err
+	}
 	h := n.replicaOf(g)
 	if h == nil {
 		return Matched{}, &NotLeaderError{Group: g}
@@ -587,6 +593,9 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 }
 
 func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
+	if err := n.refuseSealed(); err != nil {
+		return nil, err
+	}
 	a, err := enterCall(ctx, n.monitor.Admission, &call, false)
 	if err != nil {
 		return nil, err

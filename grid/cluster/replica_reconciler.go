@@ -403,7 +403,7 @@ func (k *replicaReconciler) firstPartition(ctx context.Context, src *Source, emp
 }
 
 func (k *replicaReconciler) beginning(src *Source, h space.History) space.Beginning {
-	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.historyBase()}
+	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.baseAfter(src.Seq)}
 	s := k.n.control.State()
 	g, _ := s.Group(s.Table[src.Partition])
 	// Archived entries are later read only from the stores of replicas. From any other store

@@ -23,6 +23,7 @@ type userRegistry struct {
 	network   *peerServer
 	plane     *controlPlane
 	replicaOf func(GroupID) *groupReplica
+	decide    func(context.Context, Command) (Reply, error)
 	syncGate  func() // makes the member's access.Gate load the current users
 }
 
@@ -33,7 +34,7 @@ func (r userRegistry) Changed() <-chan struct{}          { return r.plane.states
 func (r userRegistry) Confirm(ctx context.Context) error { return r.plane.agree(ctx) }
 
 func (r userRegistry) Swap(ctx context.Context, old, next string) error {
-	reply, err := r.plane.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
+	reply, err := r.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
 	if err != nil || reply.Code == CodeConflict {
 		return err
 	}

@@ -13,6 +13,9 @@ import (
 // readSpeculative answers the reads of a transaction from this member's replicas. It returns those that the leaders
 // have to answer.
 func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (rest []*Lookup) {
+	if n.refuseSealed() != nil {
+		return lookups
+	}
 	state := n.control.State()
 	var current *groupReplica // the last one that has caught up
 	for _, l := range lookups {

@@ -179,6 +179,11 @@ func (m memberViews) Commit(ctx context.Context, def *space.Definition, proposal
 
 func (m memberViews) commitInGroup(ctx context.Context, g GroupID, def *space.Definition, proposals []*view.Proposal) {
 	h, l, err := m.n.leading(g)
+	if refusal := m.n.monitor.Seal.BeginMerge(); refusal != nil {
+		err = rpc.Sealed(refusal)
+	} else {
+		defer m.n.monitor.Seal.EndMerge()
+	}
 	var subs []Submission
 	admitted := proposals[:0]
 	for _, x := range proposals {

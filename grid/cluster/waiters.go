@@ -220,5 +220,5 @@ func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []S
 			outs[i].Reply, repeat = reply, repeat || space.Waits(reply)
 		}
 	}
-	return outs, repeat
+	return h.withholdIfSealed(outs), repeat
 }

@@ -62,6 +62,17 @@ func (a *Account) Partitions() int { return a.known.Partitions }
 // Secured reports whether the grid has users.
 func (a *Account) Secured() bool { return a.known.Access != "" }
 
+// Backups returns the text about scheduled backups, or "".
+func (a *Account) Backups() string {
+	var settings struct {
+		Backups string `json:"backups"`
+	}
+	if json.Unmarshal([]byte(a.known.Settings), &settings) != nil {
+		return ""
+	}
+	return settings.Backups
+}
+
 // SpaceIDs returns the IDs of the spaces.
 func (a *Account) SpaceIDs() []space.ID {
 	ids := make([]space.ID, len(a.spaces))
@@ -137,6 +148,7 @@ func (a *Account) ForPromotion(p Promoted) ([]byte, error) {
 				b.set("site", p.Site)
 				b.set("generation", p.Generation)
 				b.set("paused", false)
+				delete(b, "seal")
 			} else if !p.Planned {
 				b.set("paused", true)
 			}
@@ -179,6 +191,7 @@ func paused(backups []jsonObject) []jsonObject {
 		delete(b, "site")
 		delete(b, "generation")
 		delete(b, "max_lag_ns")
+		delete(b, "seal")
 	}
 	return backups
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // errRestoring keeps another member from forming the cluster meanwhile.
@@ -41,6 +42,26 @@ func (s *sinks) operateBackups(ctx context.Context, request []byte) ([]byte, err
 		return m.Operate(ctx, request)
 	}
 	return nil, cluster.ErrUnavailable
+}
+
+// CheckLevel refuses a level that a standby site does not know.
+func (s *sinks) CheckLevel(ctx context.Context, level space.Level) error {
+	if m := s.backups.Load(); m != nil {
+		return m.CheckLevel(ctx, level)
+	}
+	return cluster.ErrUnavailable
+}
+
+// checkUnsealed fails while another site may be feeding the sinks.
+func (s *sinks) checkUnsealed() error {
+	node := s.node.Load()
+	if node == nil {
+		return cluster.ErrUnavailable
+	}
+	if refusal := node.Monitor().Seal.State().Refusal(seal.Feed); refusal != nil {
+		return errors.New("grid: the sink is not fed, because " + refusal.Why)
+	}
+	return nil
 }
 
 // storeRestore is the restore of a backup into the store of a running member.

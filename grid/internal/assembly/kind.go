@@ -85,6 +85,8 @@ type openSink struct {
 	elements bool // see SinkKind.Elements
 	// released, if not nil, returns an error while the sink must not be written.
 	released func() error
+	// sealed, if not nil, does the same for each batch.
+	sealed func() error
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
@@ -121,6 +123,16 @@ func (o *openSink) writable(ctx context.Context) (datapump.Sink, error) {
 			return nil, err
 		}
 	}
+	return o.unsealed(ctx)
+}
+
+// unsealed is get for every call that writes.
+func (o *openSink) unsealed(ctx context.Context) (datapump.Sink, error) {
+	if o.sealed != nil {
+		if err := o.sealed(); err != nil {
+			return nil, err
+		}
+	}
 	return o.get(ctx)
 }
 
@@ -152,7 +164,7 @@ func (o *openSink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standi
 
 // Apply implements datapump.Sink.
 func (o *openSink) Apply(ctx context.Context, b *datapump.Batch) error {
-	s, err := o.get(ctx)
+	s, err := o.unsealed(ctx)
 	if err != nil {
 		return err
 	}

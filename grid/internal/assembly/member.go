@@ -72,7 +72,9 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 		}
 		m.record.ballast, m.record.reserve = ballast, sizes.Reserve
 		node.Store, m.record.restore.fill = m.record, c.Backups.Restore
-		m.record.noteIgnoredRestore(c.Logger)
+		if !c.Backups.OfSite {
+			m.record.noteIgnoredRestore(c.Logger)
+		}
 	}
 	m.sinks = newSinks(&c, m.record)
 	node.Sinks = m.sinks
@@ -92,6 +94,7 @@ func Open(ctx context.Context, c Config, node cluster.NodeConfig) (*Member, erro
 func (m *Member) Close() error {
 	if b := m.sinks.backups.Load(); b != nil {
 		b.Finish()
+		b.Close()
 	}
 	return errors.Join(m.Node.Close(), m.closePumps())
 }

@@ -70,7 +70,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, access.ErrOpen
 	case readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, source.DoResume, source.DoReload, source.DoPrune:
 		return s.operateReaders(ctx, request)
-	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending:
+	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending,
+		schedule.DoSwitch, schedule.DoUnseal, schedule.DoRejoin, schedule.DoMember:
 		return s.operateBackups(ctx, request)
 	case DoCopy:
 		return nil, s.copyStore(ctx, r.Dir)

@@ -44,6 +44,9 @@ func (s *sinks) checkReleased(id space.SinkID) error {
 
 // catchUps lists the connectors of the pending sinks that are not paused.
 func (s *sinks) catchUps() (all []connector.Connector) {
+	if s.checkUnsealed() != nil {
+		return nil
+	}
 	node := s.node.Load()
 	state := node.Router().State()
 	pending := backups.PendingOf(state)

@@ -173,7 +173,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 // pumpConfig returns a sink that is not open yet, and the settings of a pump for it.
 func (s *sinks) pumpConfig(def cluster.Sink, refence func()) (*openSink, datapump.Config) {
 	kind, known := s.kinds[def.Kind]
-	sink, ordering := &openSink{elements: kind.Elements}, s.ordering(def)
+	sink, ordering := &openSink{elements: kind.Elements, sealed: s.checkUnsealed}, s.ordering(def)
 	sink.open = func(ctx context.Context) (datapump.Sink, error) {
 		node := s.node.Load()
 		switch {

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -46,6 +47,10 @@ type attempt struct {
 
 	job      chan jobResult // nil unless a job is running
 	complete jobResult      // of a snapshot that is not in the catalog yet
+
+	// switchDue brings the record of a switch that needs a mark, and switching holds it until then.
+	switchDue chan seal.Record
+	switching seal.Record
 }
 
 // jobResult is the end of a job.
@@ -58,12 +63,15 @@ type jobResult struct {
 }
 
 func (r *run) attempt(ctx context.Context) (err error) {
-	a := &attempt{run: r, sweepDue: true}
+	a := &attempt{run: r, sweepDue: true, switchDue: make(chan seal.Record)}
 	defer a.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for err = a.open(ctx); err == nil; {
-		if err = a.mark(ctx); err == nil {
+		if err = a.mark(ctx); err == nil && a.switching.Phase != "" {
+			err, a.switching = a.endSwitch(ctx, a.switching), seal.Record{}
+		}
+		if err == nil {
 			err = a.startJob(ctx)
 		}
 		if err == nil {
@@ -96,11 +104,8 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	known := a.current().spans
 	a.update(func(p *progress) { p.spans, p.loss = head.Spans, head.Loss })
 	a.writer = a.repository.Append(head, a.router.State().Cluster.String(), a.term)
-	primary := repo.Primary{Site: a.def.Site, Generation: a.def.Generation, MaxLag: a.def.MaxLag}
-	if primary.Generation == head.Primary.Generation {
-		primary.Promotion = head.Primary.Promotion
-	}
-	a.writer.SetPrimary(primary)
+	a.writer.SetPrimary(a.primaryAfter(&head))
+	a.update(func(p *progress) { p.primary = a.writer.Primary() })
 	if n := len(known); n > 0 && known[n-1].Last > head.Number {
 		a.noteLoss(head.Spans, "the newest log object")
 	}
@@ -115,7 +120,34 @@ func (a *attempt) open(ctx context.Context) (err error) {
 		return errNewHistory
 	}
 	a.changes = follow(ctx, a.router, a.writer, &a.running)
+	if a.def.Site != "" {
+		a.running.Go(func() { a.driveSwitch(ctx) })
+	}
 	return nil
+}
+
+// primaryAfter returns the site in whose name the attempt continues a log.
+func (a *attempt) primaryAfter(head *repo.Head) (p repo.Primary) {
+	if a.def.Site == "" {
+		return p
+	}
+	if head.Primary.Generation == a.def.Generation {
+		p = head.Primary
+	}
+	p.Site, p.Generation, p.MaxLag = a.def.Site, a.def.Generation, a.def.MaxLag
+	return p
+}
+
+// datePrimary makes the next mark say what it covers. begun is a time before its cut.
+func (a *attempt) datePrimary(begun time.Time) {
+	p := a.writer.Primary()
+	if p.Site == "" {
+		return
+	}
+	if p.Level = a.router.State().Level; a.complete.snapshot != nil || a.writer.Catalog().Restorable().Open() != nil {
+		p.Until = begun.UTC().Truncate(time.Millisecond)
+	}
+	a.writer.SetPrimary(p)
 }
 
 // cut returns the positions of all partitions at one moment, and its time.
@@ -143,7 +175,7 @@ func (a *attempt) timeOfCut() time.Time {
 // all their parts are inside a second cut. The log must reach that one.
 func (a *attempt) mark(ctx context.Context) error {
 	a.version = a.router.State().Version
-	asked := a.current().marksAsked
+	asked, begun, begunWall := a.current().marksAsked, time.Now(), a.Wall()
 	at, when, err := a.cut(ctx)
 	if err != nil {
 		return err
@@ -166,13 +198,14 @@ func (a *attempt) mark(ctx context.Context) error {
 	if !bytes.Equal(account, a.marked.Account) {
 		m.Account = account
 	}
+	a.datePrimary(begunWall)
 	pruned, err := a.writer.Mark(ctx, m, a.complete.snapshot, when.Add(-a.def.Keep))
 	if err != nil {
 		return err
 	}
 	a.marked, a.marked.Account, a.sweepDue = m, account, a.sweepDue || pruned
 	a.committed()
-	a.update(func(p *progress) { p.marksDone = asked })
+	a.update(func(p *progress) { p.marksDone, p.markBegun, p.primary = asked, begun, a.writer.Primary() })
 	a.marks.Notify()
 	return nil
 }
@@ -219,6 +252,8 @@ func (a *attempt) wait(ctx context.Context) error {
 			}
 		case <-a.requested:
 			return nil
+		case a.switching = <-a.switchDue:
+			return nil
 		case <-tick.C:
 			changed := !slices.Equal(a.writer.Seqs(), a.marked.Seqs) || a.version != a.router.State().Version
 			if changed || a.Wall().Sub(a.marked.At).Abs() >= a.idleInterval() || a.job == nil && a.snapshotDue() {
@@ -232,7 +267,10 @@ func (a *attempt) wait(ctx context.Context) error {
 }
 
 func (a *attempt) idleInterval() time.Duration {
-	if a.def.Site != "" {
+	switch {
+	case a.def.MaxLag > 0:
+		return min(siteMarkEvery, a.def.MaxLag/schedule.MarksPerMaxLag-a.def.Interval) // the next tick may be an interval later
+	case a.def.Site != "":
 		return siteMarkEvery
 	}
 	return idleMarkEvery

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -38,8 +39,10 @@ type Config struct {
 	Account func(context.Context) ([]byte, error)
 	// Applied returns the last change of each partition that this member has, or nil if that is unknown.
 	Applied func() map[space.PartitionID]space.Seq
-	Wall    func() time.Time
-	Logger  *slog.Logger
+	// FlushSink blocks until a sink has all changes of the grid.
+	FlushSink func(ctx context.Context, name string) error
+	Wall      func() time.Time
+	Logger    *slog.Logger
 }
 
 // Manager is a member's part in all backups. Its methods may be called concurrently.
@@ -47,16 +50,29 @@ type Manager struct {
 	Config
 	router *cluster.Router
 	runs   sync.Map // a *run for the name of each backup that this member hosts
+	gate   *seal.Gate
+
+	stop    context.CancelFunc
+	keeping sync.WaitGroup // the gateKeeper
 }
 
-// Start returns a Manager, and offers the member as a host of backups.
+// Start returns a Manager, and offers the member as a host of backups. Close it after use.
 func Start(c Config) *Manager {
-	m := &Manager{Config: c, router: c.Node.Router()}
+	m := &Manager{Config: c, router: c.Node.Router(), gate: &c.Node.Monitor().Seal}
 	if c.Open != nil {
 		c.Node.Connectors().Register(m.connectors)
 	}
-	c.Node.Monitor().Extend(func(s *overview.Sample) { s.Backups = m.problems() })
+	c.Node.Monitor().Extend(func(s *overview.Sample) { s.Backups, s.Site = m.problems(), m.sampleSite() })
+	ctx, stop := context.WithCancel(context.Background())
+	m.stop = stop
+	m.keeping.Go(func() { (&gateKeeper{Manager: m}).run(ctx) })
 	return m
+}
+
+// Close stops the Manager's own goroutine, and waits for it. The node stops the backups that the member hosts.
+func (m *Manager) Close() {
+	m.stop()
+	m.keeping.Wait()
 }
 
 // definitions reads the text that the control state has.
@@ -69,8 +85,10 @@ func named(all []schedule.Definition, name string) int {
 func (m *Manager) connectors() (list []connector.Connector) {
 	for _, def := range definitions(m.router.State().Backups()) {
 		if !def.Paused {
+			settings := def
+			settings.Seal = seal.Record{} // a switch needs no restart
 			list = append(list, connector.Connector{
-				Name: connectorPrefix + def.Name, Revision: fmt.Sprint(def),
+				Name: connectorPrefix + def.Name, Revision: fmt.Sprint(settings),
 				Run: func(ctx context.Context, term uint64) error { return m.host(ctx, def, term) },
 			})
 		}
@@ -89,11 +107,21 @@ func (m *Manager) host(ctx context.Context, def schedule.Definition, term uint64
 		if err := json.Unmarshal(request, &q); err != nil {
 			return nil, err
 		}
+		if q.Do == schedule.DoLease {
+			return json.Marshal(r.lease())
+		}
 		marked := q.Do == schedule.DoMark && r.awaitMark(ctx)
 		s := r.answer(&q)
 		s.Marked = marked
 		return json.Marshal(s)
 	})()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if def.Site != "" {
+		reading.Go(func() { r.readReports(ctx) })
+	}
 	return r.loop(ctx)
 }
 
@@ -111,6 +139,7 @@ func (m *Manager) status(ctx context.Context, def schedule.Definition, q *schedu
 	}
 	if err == nil {
 		err = json.Unmarshal(b, &s)
+		s.Seal = def.Seal // the host's is that of its start
 	}
 	if err != nil {
 		if s.State, s.Trouble = schedule.Starting, "its host does not answer"; errors.Is(err, connector.ErrNoHost) {
@@ -126,6 +155,7 @@ func (m *Manager) problems() (all []overview.BackupProblem) {
 		p := overview.BackupProblem{Name: def.Name, Command: "backup status"}
 		_, hosted := m.Node.Connectors().Lookup(connectorPrefix + def.Name)
 		switch r, here := m.runs.Load(def.Name); {
+		case def.Seal.Phase == seal.Replaced: // the site has an alarm of its own
 		case def.Paused:
 			p.Problem, p.Do, p.Command = "is paused, so new writes are not backed up", "Unless this grid is a drill, resume it:", "backup resume "+def.Name
 		case here:

@@ -37,8 +37,11 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	if level := m.router.State().Level; level < space.LevelOperations {
 		return nil, schedule.LevelError(level)
 	}
-	if q.Do == schedule.DoStatus || q.Do == schedule.DoNow {
+	switch q.Do {
+	case schedule.DoStatus, schedule.DoNow:
 		return m.statuses(ctx, &q)
+	case schedule.DoSwitch, schedule.DoUnseal, schedule.DoRejoin, schedule.DoMember:
+		return m.operateSite(ctx, &q)
 	}
 	for try := 1; ; try++ {
 		if err := m.edit(ctx, &q); !errors.Is(err, cluster.ErrConflict) || try == editTries {
@@ -85,7 +88,15 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 	before := m.router.State().Backups()
 	settings := schedule.ParseSettings(before)
 	all := settings.Backups
-	switch i := named(all, q.Name); {
+	if q.Do == schedule.DoAdd {
+		q.Name = q.Definition.Name
+	}
+	i := named(all, q.Name)
+	if i >= 0 {
+		err = m.checkSiteEdit(&all[i], q)
+	}
+	switch {
+	case err != nil:
 	case q.Do == schedule.DoAdd:
 		all, err = m.add(ctx, all, q.Definition)
 	case i < 0:
@@ -122,31 +133,14 @@ func (m *Manager) add(ctx context.Context, all []schedule.Definition, def schedu
 	}
 	old := all[i]
 	def.Paused, def.TakenFrom = old.Paused, old.TakenFrom
-	if err := keepSite(all, &old, &def); err != nil {
+	if err := m.keepSite(ctx, all, &old, &def); err != nil {
 		return nil, err
 	}
-	if all[i] = def; def.To == old.To {
+	if all[i] = def; def.To == old.To && def.Site == old.Site {
 		return all, nil
 	}
 	_, err := m.check(ctx, &def, false)
 	return all, err
-}
-
-// keepSite gives a definition the site and the generation of the one that it replaces, so that only a promotion changes them.
-func keepSite(all []schedule.Definition, old, def *schedule.Definition) error {
-	switch other := slices.IndexFunc(all, func(d schedule.Definition) bool { return d.Site != "" }); {
-	case old.Site != "" && def.Site != "" && def.Site != old.Site:
-		return fmt.Errorf("this grid is site %s (leave out --site)", old.Site)
-	case old.Site != "":
-		def.Site, def.Generation = old.Site, old.Generation
-	case def.Site == "":
-		def.Generation = 0
-	case other >= 0:
-		return fmt.Errorf("the standby sites follow backup %s already (a grid has one such backup)", all[other].Name)
-	default:
-		def.Generation = 1
-	}
-	return nil
 }
 
 // check tests a backup's storage from every member that answers. It returns the other cluster whose backup

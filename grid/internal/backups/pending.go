@@ -20,6 +20,14 @@ func PendingOf(state *cluster.State) *backup.Pending {
 // EditPending changes what is waiting with a compare-and-set, and returns when this member has the result. It may call edit
 // several times.
 func EditPending(ctx context.Context, node *cluster.Node, edit func(*backup.Pending)) error {
+	return editSettings(ctx, node, func(s *schedule.Settings) error {
+		edit(&s.Pending)
+		return nil
+	})
+}
+
+// editSettings is EditPending for all settings. If edit fails, nothing is changed.
+func editSettings(ctx context.Context, node *cluster.Node, edit func(*schedule.Settings) error) error {
 	ctx = access.With(ctx, nil)
 	for try := 1; ; try++ {
 		if err := node.Router().Agree(ctx); err != nil {
@@ -27,7 +35,9 @@ func EditPending(ctx context.Context, node *cluster.Node, edit func(*backup.Pend
 		}
 		before := node.Router().State().Backups()
 		s := schedule.ParseSettings(before)
-		edit(&s.Pending)
+		if err := edit(&s); err != nil {
+			return err
+		}
 		text, err := s.Text()
 		if err != nil || text == before {
 			return err

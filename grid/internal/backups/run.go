@@ -33,6 +33,7 @@ type run struct {
 	requested chan struct{} // signals a request for a snapshot or a mark
 	marks     wake.Notifier // signals a mark
 	ended     chan struct{}
+	started   time.Time
 
 	mu       sync.Mutex
 	progress progress
@@ -48,10 +49,17 @@ type progress struct {
 	// marksAsked counts the requests for a mark, and marksDone those that came before the last mark began.
 	marksAsked, marksDone uint64
 	loss                  *repo.Loss
+	// markBegun is when the last mark was begun, on the monotonic clock. primary is that of the last log object.
+	markBegun time.Time
+	primary   repo.Primary
+	reports   []repo.Progress
 }
 
 func newRun(m *Manager, def schedule.Definition, term uint64) *run {
-	return &run{Manager: m, def: def, term: term, log: m.Logger.With("backup", def.Name), requested: make(chan struct{}, 1), ended: make(chan struct{})}
+	return &run{
+		Manager: m, def: def, term: term, log: m.Logger.With("backup", def.Name),
+		requested: make(chan struct{}, 1), ended: make(chan struct{}), started: time.Now(),
+	}
 }
 
 func (r *run) request() { wake.Signal(r.requested) }
@@ -74,12 +82,18 @@ func (r *run) loop(ctx context.Context) error {
 		if _, superseded := errors.AsType[*connector.SupersededError](err); superseded || ctx.Err() != nil {
 			return err
 		}
+		if replaced, ok := errors.AsType[*repo.ReplacedError](err); ok && r.def.Site != "" {
+			r.noteReplaced(ctx, r.def.Generation, &replaced.By)
+		}
 		var first bool
 		if r.update(func(p *progress) { first, p.trouble = p.trouble == nil, err }); first {
 			r.log.Warn("a backup is interrupted, and will continue by itself", "err", err)
 		}
 		if time.Since(began) > maxRetry {
 			pause = minRetry
+		}
+		if r.def.MaxLag > 0 {
+			pause = min(pause, r.def.MaxLag/renewalsPerMaxLag) // writes are waiting, or soon will be
 		}
 		if !backoff.Pause(ctx, pause) {
 			return ctx.Err()

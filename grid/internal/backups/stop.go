@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -24,7 +25,7 @@ func (m *Manager) Finish() {
 	defer cancel()
 	var finishing sync.WaitGroup
 	for _, def := range definitions(m.router.State().Backups()) {
-		if !def.Paused {
+		if !def.Paused && def.Seal.Phase != seal.Replaced {
 			finishing.Go(func() { m.finish(ctx, def) })
 		}
 	}

@@ -28,10 +28,10 @@ type SetBackups struct {
 // Backups returns the text of the last SetBackups, or "". Applications do not need it.
 func (s *State) Backups() string { return s.backups }
 
-// WithoutBackups returns a copy of s without scheduled backups.
-func WithoutBackups(s *State) *State {
+// WithBackups returns a copy of s with another text about scheduled backups.
+func WithBackups(s *State, text string) *State {
 	next := *s
-	next.backups = ""
+	next.backups = text
 	return &next
 }
 

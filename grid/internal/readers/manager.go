@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // The verbs of a Request.
@@ -111,6 +112,9 @@ func (m *Manager) Close() {
 func (m *Manager) connectors() (list []connector.Connector) {
 	state := m.router.State()
 	m.closeFinders(state.Readers)
+	if m.Node.Monitor().Seal.State().Refusal(seal.Request) != nil {
+		return nil // the primary needs the readers' positions in their databases
+	}
 	for _, r := range state.Readers {
 		if _, known := m.Kinds[r.Kind]; known {
 			pause := pauseOf(state, &r)

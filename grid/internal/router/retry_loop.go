@@ -183,10 +183,11 @@ func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 
 // retry updates the cached leader from a failed attempt, and then waits until a leader is found or
 // the backoff has passed. It returns false if the request's context has ended, the router is
-// closed, access was refused, or the member has shed the request and the budget for retries is used up.
+// closed, access was refused, this member's site has given up its role, or the member has shed the request
+// and the budget for retries is used up.
 func (t *retryLoop) retry(err error) bool {
 	t.reason = err
-	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) {
+	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) || !t.afterSeal(err) {
 		return false
 	}
 	if errors.Is(err, admission.ErrRefused) && !t.r.shedRetries.take() {

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -459,7 +460,7 @@ func (c *Call) fail(reason error) {
 
 // unavailable returns the error of a request that has had no effect, and whose last attempt has failed with reason.
 func unavailable(reason error) error {
-	if errors.Is(reason, admission.ErrRefused) { // it matches ErrUnavailable, and has better advice
+	if errors.Is(reason, admission.ErrRefused) || errors.Is(reason, seal.ErrSealed) { // they match ErrUnavailable, and have better advice
 		return reason
 	}
 	return fmt.Errorf("%w: %w", rpc.ErrUnavailable, reason)

@@ -27,7 +27,8 @@ type RemoteTopology struct {
 	// refreshLock serializes refreshes. It is a channel so that waiting can be cancelled: a request
 	// to a member that has vanished takes a while to time out.
 	refreshLock chan struct{}
-	addrs       []string // addresses to try; the last one to answer comes first
+	addrs       []string  // addresses to try; the last one to answer comes first
+	sought      time.Time // when seekPrimary last asked them
 }
 
 // NewRemoteTopology returns a topology with the given seed addresses and an empty state.
@@ -64,9 +65,13 @@ func (t *RemoteTopology) learnFrom(ctx context.Context, question func(rpc.Servic
 	if err := t.layout.err(); err != nil {
 		return err
 	}
-	found := t.poll(ctx, question)
+	first, found := !t.State().Formed(), t.poll(ctx, question)
 	if !found.foreign {
-		return t.learnPolled(found)
+		err := t.learnPolled(found)
+		if err == nil && first && generationOf(t.State()) != 0 {
+			err = t.adoptLatestSite(ctx)
+		}
+		return err
 	}
 	// The known cluster may have failed to answer only because it has no quorum at the moment.
 	if again := t.poll(ctx, rpc.Service.State); !again.foreign || ctx.Err() != nil {
@@ -92,6 +97,8 @@ func (t *RemoteTopology) poll(ctx context.Context, question func(rpc.Service, co
 		switch {
 		case err != nil:
 			best.failed = errors.Join(best.failed, err)
+		case superseded(s, known):
+			best.failed = errors.Join(best.failed, fmt.Errorf("%w: %s belongs to a site that has been replaced", rpc.ErrUnavailable, addr))
 		case !known.Formed() || s.Cluster == known.Cluster:
 			return pollResult{state: s, answered: i}
 		case !best.foreign:
@@ -130,7 +137,7 @@ func (t *RemoteTopology) ask(ctx context.Context, addr string, question func(rpc
 func (t *RemoteTopology) learn(s *control.State, answered int) error {
 	t.addrs[0], t.addrs[answered] = t.addrs[answered], t.addrs[0]
 	old := t.state.Load()
-	if reformed := !sameFormation(old, s); s.Formed() && (reformed || s.Version > old.Version) {
+	if reformed := !sameFormation(old, s); s.Formed() && !superseded(s, old) && (reformed || s.Version > old.Version) {
 		if err := t.layout.check(old, s); err != nil {
 			return err
 		}

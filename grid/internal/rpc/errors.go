@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // ErrUnavailable is returned when no member could accept a request in time. The request had no
@@ -178,6 +179,7 @@ func ToWire(err error) *wire.Error {
 	var refused *space.Error
 	var crossing *wire.Error
 	var heldBack *HeldBackError
+	var sealed *seal.Error
 	switch {
 	case errors.As(err, &crossing):
 		return crossing
@@ -190,6 +192,8 @@ func ToWire(err error) *wire.Error {
 	case errors.As(err, &notLeader):
 		detail := binary.AppendUvarint(nil, uint64(notLeader.Group))
 		return &wire.Error{Code: errNotLeader, Detail: wire.AppendString(detail, string(notLeader.Leader))}
+	case errors.As(err, &sealed):
+		return sealedToWire(sealed)
 	case errors.Is(err, ErrUnavailable):
 		return &wire.Error{Code: errUnavailable}
 	case errors.Is(err, ErrCut):
@@ -238,7 +242,7 @@ func FromWire(err error) error {
 		p := wire.NewParser(e.Detail)
 		return &NotLeaderError{Group: control.GroupID(p.Uvarint()), Leader: control.MemberID(p.String(control.MaxMemberIDBytes))}
 	case errUnavailable:
-		return ErrUnavailable
+		return unavailableFromWire(e)
 	case errIndeterminate:
 		return ErrIndeterminate
 	case errNoQueue:

@@ -28,6 +28,14 @@ type Backups struct{ Grid *grid.Grid }
 // Add defines a backup, or changes the one of that name, which stays paused if it is. The members test a
 // new URL first.
 func (b Backups) Add(ctx context.Context, def schedule.Definition) error {
+	if def.Site != "" || def.MaxLag != 0 { // older members would ignore them
+		if err := b.Grid.Router().Agree(ctx); err != nil {
+			return err
+		}
+		if level := b.Grid.Router().State().Level; level < schedule.LevelSites {
+			return schedule.SiteLevelError(level)
+		}
+	}
 	_, err := b.ask(ctx, &schedule.Request{Do: schedule.DoAdd, Name: def.Name, Definition: def})
 	return err
 }

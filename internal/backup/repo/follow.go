@@ -37,6 +37,8 @@ type Follower struct {
 	// until and last are those of the last mark that has been applied.
 	until time.Time
 	last  uint64
+	// complete is Primary.Until as of that mark.
+	complete time.Time
 }
 
 // Follow returns a follower for a store, whose partitions it replaces. It reads nothing yet.
@@ -44,19 +46,24 @@ func (r *Repository) Follow(s *store.Store, site string) *Follower {
 	return &Follower{r: r, store: s, site: site}
 }
 
-// Applied returns the time that the store has reached, or the zero time while it holds no complete state.
+// Applied returns a time before which the store has every acknowledged write, or the zero time while it holds no complete state.
 func (f *Follower) Applied() time.Time {
 	if f.x == nil {
 		return time.Time{}
 	}
-	return f.until
+	return f.complete
 }
 
 // Head returns the newest header that the follower has read.
 func (f *Follower) Head() *Head { return &f.head }
 
-// Secured reports whether the state so far is that of a secured grid.
-func (f *Follower) Secured() bool { return f.x != nil && f.x.account.Secured() }
+// Account returns the metadata of the state so far, or nil. It is valid until the next Poll.
+func (f *Follower) Account() *backup.Account {
+	if f.x == nil {
+		return nil
+	}
+	return f.x.account
+}
 
 // Poll applies what the log has gained, and reports whether the site has been promoted and Finish is due. It blocks for as long
 // as that takes, which may be a whole restore. It can be called again after any error but ErrBegun.
@@ -167,6 +174,9 @@ func (f *Follower) load(ctx context.Context, from Snapshot) error {
 		return err
 	}
 	f.x, f.cut, f.next, f.until, f.last = x, newCutter(x.index, math.MaxInt64, x.add), from.Log, from.At, from.Log-1
+	if f.complete = from.At; f.head.Primary.Until.Before(from.At) {
+		f.complete = f.head.Primary.Until
+	}
 	return nil
 }
 
@@ -175,7 +185,9 @@ func (f *Follower) apply(ctx context.Context, o *logObject) (err error) {
 	if err = f.cut.object(&o.Head, o.sections); err != nil {
 		err = f.r.damaged(logName(o.Number), err.Error())
 	} else if o.Mark != nil {
-		f.until, f.last = o.Mark.At, o.Number
+		if f.until, f.last = o.Mark.At, o.Number; o.Primary.Until.After(f.complete) {
+			f.complete = o.Primary.Until
+		}
 		err = errors.Join(f.x.passed(ctx, &o.Head, f.until), f.x.flush(ctx), f.x.updateAccount())
 	}
 	if f.next = o.Number + 1; err != nil {

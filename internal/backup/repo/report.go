@@ -23,6 +23,8 @@ type Progress struct {
 	// is zero while it loads a snapshot.
 	At      time.Time `json:"at"`
 	Applied time.Time `json:"applied,omitzero"`
+	// Lag is the age of Applied, and at least the time for which the member has seen no later one.
+	Lag time.Duration `json:"lag_ns"`
 	// Generation is that of the last log object that it has read.
 	Generation uint64 `json:"generation"`
 	// Expect is the number of members that the site needs to form a cluster, and Level the newest that the program knows.
@@ -57,6 +59,18 @@ func (r *Repository) Report(ctx context.Context, p *Progress) error {
 func (r *Repository) Withdraw(ctx context.Context, site, member string) error {
 	dir := progressDir(site, member)
 	return r.deleteIn(ctx, dir, func(n uint64) (string, bool) { return fmt.Sprint(dir, "/", n), true })
+}
+
+// Forget deletes the reports of all members of a site, and returns how many members there were.
+func (r *Repository) Forget(ctx context.Context, site string) (int, error) {
+	members, err := r.bucket.List(ctx, siteDir+"/"+site)
+	if err != nil {
+		return 0, fmt.Errorf("backup: list %s: %w", r.Place, err)
+	}
+	for _, member := range members {
+		err = errors.Join(err, r.Withdraw(ctx, site, member))
+	}
+	return len(members), err
 }
 
 // Reports returns the last report of each member of each standby site, ordered by site and member.

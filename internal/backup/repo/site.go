@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 )
 
 // promoteTries limits how often a promotion loses its number to an object of the old primary.
 const promoteTries = 100
+
+// maxFailovers limits the earlier promotions that a log object lists.
+const maxFailovers = 16
 
 // ErrNoSite means that a backup was added without a site, so its grid would not notice a promotion.
 var ErrNoSite = errors.New("backup: the backup has no site (at the primary, repeat spacegrid backup add with --site NAME)")
@@ -25,16 +30,50 @@ type Primary struct {
 	MaxLag time.Duration `json:"max_lag_ns,omitempty"`
 	// Promotion began the generation. It is zero in the first.
 	Promotion Promotion `json:"promotion,omitzero"`
+	// Earlier are the unplanned promotions before that one, oldest first. It is copied on write.
+	Earlier []Promotion `json:"earlier,omitempty"`
+	// Until is a time before which every acknowledged write can be restored. A mark's own time is taken after its cut, and so a
+	// little too late for that.
+	Until time.Time `json:"until,omitzero"`
+	// Level is that of the grid.
+	Level space.Level `json:"level,omitempty"`
+}
+
+// Failovers returns the last unplanned promotions, oldest first.
+func (p *Primary) Failovers() []Promotion {
+	all := slices.Clone(p.Earlier)
+	if p.Promotion.From != "" && !p.Promotion.Planned {
+		all = append(all, p.Promotion)
+	}
+	return all[max(0, len(all)-maxFailovers):]
+}
+
+// Ending returns the promotion that has ended a generation, if that is the last promotion or one of the Failovers.
+func (p *Primary) Ending(generation uint64) (Promotion, bool) {
+	all := append(p.Failovers(), p.Promotion)
+	if i := slices.IndexFunc(all, func(x Promotion) bool { return x.From != "" && x.Generation == generation }); i >= 0 {
+		return all[i], true
+	}
+	return Promotion{}, false
 }
 
 // Promotion is the change from one primary to the next.
 type Promotion struct {
-	From string `json:"from"`
+	// From is the old primary, and Generation the one that has ended.
+	From       string `json:"from"`
+	Generation uint64 `json:"generation"`
+	// Until is the old primary's.
+	Until time.Time `json:"until"`
+	// Wait is how long the old primary may go on serving after the promotion, if it has a limit.
+	Wait time.Duration `json:"wait_ns,omitempty"`
 	// Fork is the state that the new primary begins with. Its Head is the object that records the promotion.
 	Fork backup.Point `json:"fork"`
 	// Planned says that the old primary has stopped serving before the fork, so that nothing is lost.
 	Planned bool `json:"planned,omitempty"`
 }
+
+// Tail names the writes that the old primary has acknowledged after the fork.
+func (p *Promotion) Tail() TailID { return TailID{Cluster: p.Fork.Cluster, Generation: p.Generation} }
 
 // ReplacedError says that a log has a later generation than the caller expects.
 type ReplacedError struct{ By Primary }
@@ -79,7 +118,12 @@ func (w *Writer) SetPrimary(p Primary) { w.head.Primary = p }
 func (w *Writer) Promote(ctx context.Context, site string, planned bool) error {
 	old, spans := w.head.Primary, w.head.Spans.Restorable()
 	fork := backup.Point{Cluster: w.head.Cluster, Head: w.head.Number + 1, At: spans[len(spans)-1].Until}
-	w.head.Primary = Primary{Site: site, Generation: old.Generation + 1, MaxLag: old.MaxLag, Promotion: Promotion{From: old.Site, Fork: fork, Planned: planned}}
+	next := old
+	next.Site, next.Generation, next.Earlier = site, old.Generation+1, old.Failovers()
+	if next.Promotion = (Promotion{From: old.Site, Generation: old.Generation, Until: old.Until, Fork: fork, Planned: planned}); !planned {
+		next.Promotion.Wait = old.MaxLag
+	}
+	w.head.Primary = next
 	if w.head.Spans.Open() == nil {
 		return w.commit(ctx, nil)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const day = 24 * time.Hour
@@ -51,6 +52,8 @@ type Definition struct {
 	Site       string        `json:"site,omitempty"`
 	Generation uint64        `json:"generation,omitempty"`
 	MaxLag     time.Duration `json:"max_lag_ns,omitempty"`
+	// Seal is the last switch or promotion. seal.Site reads these four fields by their names.
+	Seal seal.Record `json:"seal,omitzero"`
 }
 
 // Complete fills in the defaults, and reports what is wrong. It does not look into To.
@@ -59,8 +62,6 @@ func (d *Definition) Complete() error {
 	switch {
 	case (&space.Definition{Name: d.Name}).Validate() != nil:
 		return fmt.Errorf("the name of a backup has 1 to %d letters, digits, '_', '-' or '.', and begins with a letter or digit", space.MaxNameBytes)
-	case d.Site != "" && CheckSite(d.Site) != nil:
-		return CheckSite(d.Site)
 	case d.To == "" || len(d.To) > maxURLBytes:
 		return fmt.Errorf("a backup needs a URL of at most %d bytes to write to", maxURLBytes)
 	case d.Interval < minInterval || d.Interval > maxInterval:
@@ -71,15 +72,7 @@ func (d *Definition) Complete() error {
 		return fmt.Errorf("a snapshot every %s, kept for %s, makes more than %d (take fewer, or keep them for less time)",
 			FormatDuration(d.Every), FormatDuration(d.Keep), MaxSnapshots/2)
 	}
-	return nil
-}
-
-// CheckSite reports what is wrong with the name of a site.
-func CheckSite(name string) error {
-	if (&space.Definition{Name: name}).Validate() != nil {
-		return fmt.Errorf("the name of a site has 1 to %d letters, digits, '_', '-' or '.', and begins with a letter or digit", space.MaxNameBytes)
-	}
-	return nil
+	return d.checkSite()
 }
 
 // ParseDuration reads a positive duration as package time does, or a number of days such as 14d.
@@ -131,7 +124,8 @@ type Request struct {
 	TakeOver   bool       `json:"take_over,omitempty"` // of DoResume
 	Probe      string     `json:"probe,omitempty"`     // of DoCheck
 	// Since asks for a snapshot that is begun after this time. It is Status.Awaited of the last answer.
-	Since time.Time `json:"since,omitzero"`
+	Since time.Time   `json:"since,omitzero"`
+	Site  SiteRequest `json:"site,omitzero"`
 }
 
 // The states of a backup.
@@ -163,6 +157,8 @@ type Hosting struct {
 	Restore func(context.Context, *store.Store) error
 	// OpenRestored returns the repository that Restore reads. It may be nil.
 	OpenRestored func() (*repo.Repository, error)
+	// OfSite says that nobody has asked for Restore, which is there for a primary site that has lost all its data.
+	OfSite bool
 }
 
 // LevelError returns the refusal of a grid that is below space.LevelOperations.

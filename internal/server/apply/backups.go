@@ -28,6 +28,8 @@ func parseBackup(e yamlfile.Entry) (_ *backupSpec, err error) {
 		"every":    value(&s.def.Every, schedule.ParseDuration),
 		"keep":     value(&s.def.Keep, schedule.ParseDuration),
 		"interval": value(&s.def.Interval, schedule.ParseDuration),
+		"site":     value(&s.def.Site, func(name string) (string, error) { return name, schedule.CheckSite(name) }),
+		"max-lag":  value(&s.def.MaxLag, schedule.ParseDuration),
 	})
 	if err == nil && !s.given["to"] {
 		err = e.Errorf("a backup needs the key to, with the URL of its storage")
@@ -77,6 +79,7 @@ func (p *planner) backup(s *backupSpec, have schedule.Definition) error {
 	}
 	want := s.def
 	want.Every, want.Keep, want.Interval = cmp.Or(want.Every, have.Every), cmp.Or(want.Keep, have.Keep), cmp.Or(want.Interval, have.Interval)
+	want.Site, want.MaxLag = cmp.Or(have.Site, want.Site), cmp.Or(want.MaxLag, have.MaxLag) // only a promotion changes a site
 	if err := want.Complete(); err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
 	}
@@ -87,6 +90,8 @@ func (p *planner) backup(s *backupSpec, have schedule.Definition) error {
 		changed(d, "every", schedule.FormatDuration(have.Every), schedule.FormatDuration(want.Every))
 		changed(d, "keep", schedule.FormatDuration(have.Keep), schedule.FormatDuration(want.Keep))
 		changed(d, "interval", have.Interval, want.Interval)
+		changed(d, "site", have.Site, want.Site)
+		changed(d, "max-lag", have.MaxLag, want.MaxLag)
 		if c.Action, c.Details = Alter, d.details; len(d.details) == 0 {
 			return nil
 		}

@@ -78,10 +78,18 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 		limited.AllowDir = onlyBelow(p.backups.dir, "writes backups", "--backup-dir")
 		h.Open = limited.Open
 	}
-	if p.backups.from != "" {
+	switch {
+	case p.backups.from != "":
 		h.OpenRestored = func() (*repo.Repository, error) { return own.Open(p.backups.from) }
+	case p.site.standbyOf != "":
+		h.OpenRestored, h.OfSite = func() (*repo.Repository, error) { return own.Open(p.site.standbyOf) }, true
+	case p.site.known.URL != "":
+		url := p.site.known.URL
+		h.OpenRestored, h.OfSite = func() (*repo.Repository, error) { return h.Open(url) }, true
+	}
+	if h.OpenRestored != nil {
 		h.Restore = func(ctx context.Context, s *store.Store) error {
-			err := p.restore(ctx, own, s, log)
+			err := p.restore(ctx, &h, s, log)
 			if err != nil && ctx.Err() == nil {
 				p.backups.stop(fmt.Errorf("%w: %w", errRestore, err))
 				<-ctx.Done() // so that the member does not try again while it stops
@@ -92,8 +100,11 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 	return h
 }
 
-func (p *Process) restore(ctx context.Context, opener location.Opener, s *store.Store, log *slog.Logger) error {
-	r, err := opener.Open(p.backups.from)
+func (p *Process) restore(ctx context.Context, h *schedule.Hosting, s *store.Store, log *slog.Logger) error {
+	r, err := h.OpenRestored()
+	if err == nil && h.OfSite {
+		err = p.site.checkPrimary(ctx, r)
+	}
 	if err != nil {
 		return err
 	}

@@ -47,6 +47,7 @@ type Flags struct {
 
 	security    security
 	backups     backupFlags
+	site        siteFlags
 	departure   departure
 	hosts       []string
 	backupEvery time.Duration
@@ -99,6 +100,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.clock, "clock", "", "file that contains an offset, such as -5s, to apply to the wall clock")
 	f.security.register(p)
 	f.backups.register(p)
+	f.site.register(p)
 	f.departure.register(p)
 	p.BoolVar(&f.insecure, "insecure", false, "listen beyond loopback without TLS and users")
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")

@@ -53,7 +53,10 @@ type Process struct {
 
 // RunMember runs a member until ctx ends. If its disk fails it ends the process.
 func (p *Process) RunMember(ctx context.Context) (err error) {
-	if err := cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir)); err != nil {
+	if err := cmp.Or(p.complete(p.completeAddresses), p.backups.check(p.Config.Dir), p.checkSite()); err != nil {
+		return err
+	}
+	if err := p.followUntilPrimary(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	ctx, restoreFailed := p.backups.untilRestoreFails(ctx)
@@ -82,6 +85,9 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 		}
 		return g, err
 	})
+	if p.site.released && ctx.Err() == nil {
+		return p.restartAsStandby(err)
+	}
 	return p.standBy(ctx, p.restartForRecovery(ctx, err))
 }
 
@@ -162,6 +168,8 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	g.Host().Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Program: p.program, Stop: stop})
 	ctx, dismissed := p.untilDismissed(ctx, g)
 	defer func() { err = errors.Join(err, dismissed()) }()
+	ctx, stopWatching := p.untilReleased(ctx, g, log)
+	defer stopWatching()
 	defer p.monitor(ctx, g)()
 	if p.Opened != nil {
 		if err := p.Opened(ctx, g); err != nil {
@@ -179,7 +187,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	}()
 	p.introduce(g)
 	notifySystemd(systemdReady, log)
-	if err = g.Ready(ctx); err == nil && p.Ready != nil {
+	if err = awaitPrimary(ctx, g); err == nil && p.Ready != nil {
 		err = p.Ready(ctx, g)
 	}
 	if err == nil {

@@ -112,15 +112,8 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 		}
 		c.Security.Audit = slog.New(slog.NewJSONHandler(file, nil))
 	}
-	// Load the certificates early, so that probes over TLS work while the logs are read. An error
-	// is ignored here: grid.Open reports problems with the directory.
-	if early, err := cert.Open(ctx, cert.Config{
-		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(c.Cluster, "spacegrid"), Name: cmp.Or(c.Name, "starting")},
-		Hosts: cert.Hosts(p.hosts, c.HTTP, net.JoinHostPort(c.Advertise, "0")), Logger: c.Logger,
-	}); err == nil {
-		if err := s.portTLS.Use(early); err != nil {
-			return nil, err
-		}
+	if err := p.useCertsEarly(ctx, c.Logger); err != nil {
+		return nil, err
 	}
 	var certs atomic.Pointer[cert.Keeper]
 	secrets := cmp.Or(s.secretsDir, filepath.Join(c.Dir, "secrets"))
@@ -140,6 +133,19 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 		return nil, errors.Join(err, g.Close())
 	}
 	return g, nil
+}
+
+// useCertsEarly loads the certificates before the grid opens, so that probes over TLS work meanwhile. It
+// ignores problems with the directory, which grid.Open reports.
+func (p *Process) useCertsEarly(ctx context.Context, log *slog.Logger) error {
+	s, c := &p.security, &p.Config
+	if early, err := cert.Open(ctx, cert.Config{
+		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(c.Cluster, "spacegrid"), Name: cmp.Or(c.Name, "starting")},
+		Hosts: cert.Hosts(p.hosts, c.HTTP, net.JoinHostPort(c.Advertise, "0")), Logger: log,
+	}); err == nil {
+		return s.portTLS.Use(early)
+	}
+	return nil
 }
 
 // introduceSecured prints the next steps for the operator of a secured member.

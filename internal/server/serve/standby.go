@@ -75,7 +75,7 @@ func (p *Process) standBy(ctx context.Context, err error) error {
 		dial = s.certs.Dialer(cert.Member)
 		running.Go(func() { s.certs.Run(waiting) })
 	}
-	if err := p.serveProbes(waiting, &running); err != nil {
+	if err := p.serveProbes(waiting, &running, answerLeft); err != nil {
 		return err
 	}
 	p.notef("member %s has left its cluster, and waits until spacegrid scale to asks for it again", s.name)
@@ -94,8 +94,16 @@ func (p *Process) standBy(ctx context.Context, err error) error {
 	return restart()
 }
 
-// serveProbes serves the HTTP port as alive and not ready until ctx ends. Its goroutines join wg.
-func (p *Process) serveProbes(ctx context.Context, wg *sync.WaitGroup) error {
+// answerLeft answers as alive and not ready.
+func answerLeft(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != "/readyz" && answerProbe(w, r) {
+		return
+	}
+	http.Error(w, "[-] member failed: it has left its cluster, and waits for spacegrid scale to\nnot ready", http.StatusServiceUnavailable)
+}
+
+// serveProbes serves the HTTP port without a grid until ctx ends. Its goroutines join wg.
+func (p *Process) serveProbes(ctx context.Context, wg *sync.WaitGroup, answer http.HandlerFunc) error {
 	ports, err := listenPorts("", p.Config.HTTP)
 	if err != nil || ports.webListener == nil {
 		return err
@@ -103,16 +111,14 @@ func (p *Process) serveProbes(ctx context.Context, wg *sync.WaitGroup) error {
 	ports.secure(p.security.portTLS)
 	server := &http.Server{
 		ReadHeaderTimeout: startupHeaderTimeout, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != "/readyz" && answerProbe(w, r) {
-				return
-			}
-			http.Error(w, "[-] member failed: it has left its cluster, and waits for spacegrid scale to\nnot ready", http.StatusServiceUnavailable)
-		}),
+		Handler: answer,
 	}
 	server.SetKeepAlivesEnabled(false)
 	wg.Go(func() { _ = server.Serve(limitStartup(ports.webListener)) }) // if it fails, so does the liveness probe
-	context.AfterFunc(ctx, func() { _ = server.Close() })
+	wg.Go(func() {
+		<-ctx.Done()
+		_ = server.Close() // its listener has nothing to report
+	})
 	return nil
 }
 

@@ -79,16 +79,20 @@ func answerProbe(w http.ResponseWriter, r *http.Request) bool {
 	switch r.URL.Path {
 	case "/healthz":
 		fmt.Fprintln(w, "ok")
-	case "/readyz":
+	case "/readyz", "/primaryz":
 		w.Header().Set("Retry-After", "1")
 		http.Error(w, "[-] member failed: the process is opening its data directory, or waiting for a member\nnot ready", http.StatusServiceUnavailable)
 	case "/metrics":
-		fmt.Fprintf(w, "# TYPE spacegrid_build_info gauge\nspacegrid_build_info{go=%q,version=%q} 1\n"+
-			"# TYPE spacegrid_member_ready gauge\nspacegrid_member_ready 0\n", runtime.Version(), version.Program)
+		writeBuildInfo(w)
+		fmt.Fprint(w, "# TYPE spacegrid_member_ready gauge\nspacegrid_member_ready 0\n")
 	default:
 		return false
 	}
 	return true
+}
+
+func writeBuildInfo(w http.ResponseWriter) {
+	fmt.Fprintf(w, "# TYPE spacegrid_build_info gauge\nspacegrid_build_info{go=%q,version=%q} 1\n", runtime.Version(), version.Program)
 }
 
 // handOver passes the waiting requests to handler, and leaves new connections to Accept.

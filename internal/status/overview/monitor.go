@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/status/meter"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -37,6 +38,7 @@ type Source interface {
 type Monitor struct {
 	Limits         LimitMeter
 	Admission      *admission.Gate // of all ports
+	Seal           seal.Gate       // closed while the member's site is not the primary
 	Requests       meter.Requests
 	Commits, Syncs meter.Histogram
 	Embedded       meter.EmbeddedCalls

@@ -26,6 +26,7 @@ type Sample struct {
 	Sinks    []SinkSample      `json:"sinks,omitempty"`
 	Readers  []Reader          `json:"readers,omitempty"`
 	Backups  []BackupProblem   `json:"backups,omitempty"`
+	Site     *Site             `json:"site,omitempty"`
 	Stopping bool              `json:"stopping,omitempty"`
 	Twins    map[string]string `json:"twins,omitempty"` // gossip addresses of second processes, by the name that they use
 	Process  *Process          `json:"process,omitempty"`

@@ -36,6 +36,7 @@ func (v *View) sum(ends map[int]uint64) {
 	}
 	v.sumSinks()
 	v.sumReaders()
+	v.sumSite()
 }
 
 // sumGroup returns what the group holds, by its leader's account or else by that of a replica

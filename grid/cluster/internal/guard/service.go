@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // service is a member as one caller may use it.
@@ -72,7 +73,7 @@ func (s *service) known(state *control.State, err error) (*control.State, error)
 		return nil, err
 	}
 	rules := s.Pass().Rules
-	state = control.WithSpaces(control.WithAccess(control.WithoutBackups(state), ""), rules.Know)
+	state = control.WithSpaces(control.WithAccess(control.WithBackups(state, seal.ForClients(state.Backups())), ""), rules.Know)
 	switch {
 	case rules.Allow(access.Need{Right: access.Operate}):
 	case rules.Allow(access.Need{Right: access.Monitor}):

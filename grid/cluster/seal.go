@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
+)
+
+// A site that is not the primary is sealed: see package seal. The gate is checked before a request is served, and again before a
+// write is acknowledged. So every acknowledged write was committed before its leader's gate closed, and a later cut has it.
+// Snapshots and changelogs stay readable, because the backup and the search for lost writes need them.
+
+// refuseSealed returns the refusal of a new request, or nil.
+func (n *localNode) refuseSealed() error {
+	return rpc.Sealed(n.monitor.Seal.State().Refusal(seal.Request))
+}
+
+// submit proposes those of the client commands that the gate admits, and returns the outcomes of all.
+func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
+	state := h.n.monitor.Seal.State()
+	if state == nil {
+		return h.submitAdmitted(ctx, l, subs)
+	}
+	if state.Refusal(seal.Claim) == nil {
+		return h.withholdIfSealed(h.submitAdmitted(ctx, l, subs))
+	}
+	outs := make([]Outcome, len(subs))
+	var admitted []Submission
+	var c space.Command
+	for i := range subs {
+		if outs[i].Err = space.DecodeCommand(&c, subs[i].Command); outs[i].Err == nil {
+			outs[i].Err = rpc.Sealed(state.Refusal(useOf(c.Ops)))
+		}
+		if outs[i].Err == nil {
+			admitted = append(admitted, subs[i])
+		}
+	}
+	answers := h.withholdIfSealed(h.submitAdmitted(ctx, l, admitted))
+	for i := range outs {
+		if outs[i].Err == nil {
+			outs[i], answers = answers[0], answers[1:]
+		}
+	}
+	return outs
+}
+
+// useOf classifies a command for the gate.
+func useOf(ops []space.Op) seal.Use {
+	begins := func(o space.Op) bool {
+		return o.Code != space.OpDecide && o.Code != space.OpFinish && o.Code != space.OpCancel
+	}
+	switch {
+	case slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpClaim || o.Code == space.OpClaimMatch }):
+		return seal.Claim
+	case slices.ContainsFunc(ops, begins):
+		return seal.Request
+	}
+	return seal.Settle
+}
+
+// withholdIfSealed makes outcomes unknown if the gate has closed, since the next primary may lack those commands.
+func (h *groupReplica) withholdIfSealed(outs []Outcome) []Outcome {
+	if err := rpc.SealedAfter(h.n.monitor.Seal.State().Refusal(seal.Settle)); err != nil {
+		for i := range outs {
+			if outs[i].Err == nil {
+				outs[i] = Outcome{Err: err}
+			}
+		}
+	}
+	return outs
+}
+
+// allowsDirect reports whether the in-place path is open. It has no second check. A switch needs none, because its cut waits for
+// whoever has entered the group. A MaxLag would.
+func (n *localNode) allowsDirect() bool {
+	state := n.monitor.Seal.State()
+	return state == nil || state.MaxLag == 0 && state.Refusal(seal.Claim) == nil
+}
+
+// decideUnlessSealed proposes a command to the control group, unless the next primary would have to know of it and the site is sealed.
+// Commands about members and placement pass. So do those about users, except during a switch: a replaced site needs an administrator.
+func (n *localNode) decideUnlessSealed(ctx context.Context, c Command) (Reply, error) {
+	switch c.(type) {
+	case *CreateSpace, *AlterSpace, *DropSpace, *AddSink, *AlterSink, *RemoveSink, *control.AddReader, *control.AlterReader,
+		*control.RemoveReader, *control.SetKeyEvents:
+	case *control.SetAccess:
+		if state := n.monitor.Seal.State(); state == nil || !state.Confirmed || state.Seal.Phase == seal.Replaced {
+			return n.decide(ctx, c)
+		}
+	default:
+		return n.decide(ctx, c)
+	}
+	if err := n.refuseSealed(); err != nil {
+		return Reply{}, err
+	}
+	reply, err := n.decide(ctx, c)
+	if err == nil {
+		err = rpc.SealedAfter(n.monitor.Seal.State().Refusal(seal.Settle))
+	}
+	return reply, err
+}
+
+// observeSite tells the gate what the control state says.
+func (n *localNode) observeSite() {
+	n.monitor.Seal.Observe(func() string { return n.control.State().Backups() })
+}
+
+// watchSeal acts on changes of the gate until the member closes. It ends the long polls of a sealed site, so that their clients
+// look for the primary. And it snapshots the control state once that has a site: after a restart, a partition may have a leader
+// before the control log is replayed, and the gate must be closed by then.
+func (n *localNode) watchSeal() {
+	var persisted seal.Site
+	for n.ctx.Err() == nil {
+		changed := n.monitor.Seal.Changed()
+		state := n.monitor.Seal.State()
+		if state != nil && state.Seal.Phase.Sealed() {
+			for i := range n.groups {
+				if h := n.groups[i].Load(); h != nil {
+					h.callers.release()
+				}
+			}
+		}
+		if state != nil && (state.Generation != persisted.Generation || state.MaxLag != persisted.MaxLag) {
+			if err := newLevelUpgrader(&n.controlPlane).snapshotControl(n.ctx); err != nil {
+				n.log.Debug("the site is not in a snapshot of the control state yet", "err", err)
+				continue
+			}
+			persisted = state.Site
+		}
+		select {
+		case <-changed:
+		case <-n.ctx.Done():
+		}
+	}
+}
+
+// levelChecker is a Sinks that can refuse a level because of a standby site.
+type levelChecker interface {
+	CheckLevel(ctx context.Context, level space.Level) error
+}
+
+// standbysHoldBack returns why a level must not be raised yet, or "".
+func (u levelUpgrader) standbysHoldBack(ctx context.Context, v *upgradeView) string {
+	if checker, ok := u.cfg.Sinks.(levelChecker); ok && v.Agreed < v.Newest {
+		if err := checker.CheckLevel(ctx, v.Newest); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
+}
