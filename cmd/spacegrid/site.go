@@ -131,15 +131,29 @@ const maxShownLag = 100 * 365 * 24 * time.Hour
 func (a *app) siteForgetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget SITE --from URL",
-		Short: "Delete the reports of a standby that is gone, which ends its alarm",
-		Long:  "A member that still runs reports again within seconds.",
-		Args:  siteArg,
+		Short: "Delete the reports of a site that is gone, which ends its alarm",
+		Long: `A member that still runs reports again within seconds.
+
+If the site was replaced by a promotion, the backup keeps the state that site tail compares
+it with, until it has rejoined. --discard-tail gives that up. Should the site return, it
+then becomes a standby at once.`,
+		Args: siteArg,
 	}
+	discard := c.Flags().Bool("discard-tail", false, "also give up the writes that only this site has")
 	return backupReader(c, func(ctx context.Context, r *repo.Repository, args []string) error {
-		members, err := r.Forget(ctx, args[0])
-		if err == nil {
-			a.Notef("deleted the reports of %d members of site %s", members, args[0])
+		head, err := r.Head(ctx)
+		for _, p := range head.Primary.Failovers() {
+			if err == nil && *discard && p.From == args[0] {
+				err = r.NoteTail(ctx, p.Tail(), repo.TailReleased)
+			}
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		members, err := r.Forget(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		return a.showDone(map[string]int{"members": members}, fmt.Sprintf("deleted the reports of %d members of site %s", members, args[0]))
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 func (n *localNode) Dispatcher() *dispatch.Dispatcher { return n.dispatch.Dispatcher }
@@ -57,6 +58,13 @@ func dispatchAs(who *access.Who, guarded, inner *rpc.Server) *rpc.Server {
 func (m *memberDispatch) Name() string { return string(m.n.name) }
 
 func (m *memberDispatch) Memory() float64 { return overview.MemoryShare() }
+
+func (m *memberDispatch) Superseded() error {
+	if refusal := m.n.monitor.Seal.State().Refusal(seal.Request); refusal != nil && refusal.Final {
+		return refusal
+	}
+	return nil
+}
 
 // handlerIndex is an Invoker that can say which handlers it has.
 type handlerIndex interface {

@@ -192,6 +192,7 @@ type localNode struct {
 	copyThrottle copyThrottle
 	dismissal    removalHandler
 	connectors   connectorPlane
+	replacement  replacement
 	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
@@ -244,6 +245,7 @@ func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}

@@ -21,10 +21,10 @@ const (
 // serve starts answering requests. The control group and the router must be open.
 func (n *localNode) serve() {
 	n.opened.Store(true)
-	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Views: n.views, Dispatch: n.dispatch.Answer}
-	s.Channels, s.Notices = n.bus, commitNotices{n}
+	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.exportTo, Dispatch: n.dispatch.Answer}
+	s.Views, s.Channels, s.Notices = untilReplaced{n.views, &n.replacement}, untilReplaced{n.bus, &n.replacement}, commitNotices{n}
 	n.security.admission = n.monitor.Admission
-	n.mux.Handle(wire.PurposeWorker, n.dispatch.serveWorker)
+	n.mux.Handle(wire.PurposeWorker, n.replacement.serveConn(n.dispatch.serveWorker))
 	n.mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {
 		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s) })

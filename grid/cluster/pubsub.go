@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -18,11 +19,7 @@ func (n *localNode) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memb
 // NewPubSub returns the channels of a client that uses r. It is exported for package grid.
 func NewPubSub(r *Router) *pubsub.Client {
 	return pubsub.NewClient(pubsubEnv(r, ""), func(ctx context.Context, member string) (pubsub.Remote, error) {
-		svc, err := r.Member(ctx, MemberID(member))
-		if err != nil {
-			return nil, err
-		}
-		return rpc.ChannelsOf(svc.(*rpc.Remote)), nil
+		return router.ConnectSite(ctx, r, MemberID(member), rpc.ChannelsOf)
 	})
 }
 

@@ -117,7 +117,7 @@ func (n *localNode) watchSeal() {
 	for n.ctx.Err() == nil {
 		changed := n.monitor.Seal.Changed()
 		state := n.monitor.Seal.State()
-		if state != nil && state.Seal.Phase.Sealed() {
+		if n.replacement.note(state); state != nil && state.Seal.Phase.Sealed() {
 			for i := range n.groups {
 				if h := n.groups[i].Load(); h != nil {
 					h.callers.release()

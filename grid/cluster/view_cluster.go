@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/spacegrid/spacegrid/grid/internal/pending"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -57,15 +58,7 @@ func (c viewCluster) Loading(ctx context.Context, id space.ID, p space.Partition
 }
 
 func (c viewCluster) Connect(ctx context.Context, member string, about space.ID) (view.Conn, error) {
-	svc, err := c.r.Member(ctx, MemberID(member))
-	if err != nil {
-		return nil, err
-	}
-	remote, ok := svc.(*Remote)
-	if !ok {
-		return nil, fmt.Errorf("%w: %s is this member", ErrUnavailable, member)
-	}
-	return remote.Views(about), nil
+	return router.ConnectSite(ctx, c.r, MemberID(member), func(r *Remote) rpc.Views { return r.Views(about) })
 }
 
 func (c viewCluster) Follow(ctx context.Context, req *view.FollowRequest, apply func(*view.Item) error) error {

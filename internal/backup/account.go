@@ -129,6 +129,9 @@ func (a *Account) ForNewCluster(moment string, point Point) ([]byte, error) {
 	return a.restored("", moment, func(backups []jsonObject) []jsonObject { return withPending(paused(backups), pending) })
 }
 
+// tailSpaces is more spaces than a replaced site can have created after the fork.
+const tailSpaces = 1 << 16
+
 // Promoted describes the promotion of a standby site.
 type Promoted struct {
 	Site       string
@@ -141,6 +144,9 @@ type Promoted struct {
 // after a cold start. The backup with a site goes on in the new generation. Unless the promotion is planned, sinks, readers and
 // other backups are paused, because the old site may still be using their databases and storage.
 func (a *Account) ForPromotion(p Promoted) ([]byte, error) {
+	if !p.Planned {
+		a.known.LastSpace += tailSpaces // a client ends if an ID that it has seen gets another meaning
+	}
 	pending := a.detach(p.Fork, !p.Planned)
 	return a.restored("", fmt.Sprintf("generation %d", p.Generation), func(backups []jsonObject) []jsonObject {
 		for _, b := range backups {

@@ -9,7 +9,7 @@ export const tone = (alarm) => (alarm.grave ? 'bad' : 'warn');
 
 function placeOf(alarm) {
   const [kind, name] = alarm.where.split(' ');
-  return { sink: link('pump', { sink: name }), reader: link('pump'), unit: link('units', { unit: name }), queue: link('units', { queue: name }), schedule: link('units', { unit: name?.split('/')[0] }), group: link('partitions'), member: link('events', { member: name }), space: link('spaces', { space: name, tab: 'views' }) }[kind] ?? link('events');
+  return { sink: link('pump', { sink: name }), reader: link('pump'), site: link('pump'), unit: link('units', { unit: name }), queue: link('units', { queue: name }), schedule: link('units', { unit: name?.split('/')[0] }), group: link('partitions'), member: link('events', { member: name }), space: link('spaces', { space: name, tab: 'views' }) }[kind] ?? link('events');
 }
 
 export const Alarms = ({ view, alarms }) => alarms.length > 0 && html`

@@ -49,12 +49,14 @@ func (m *Manager) tail(def *schedule.Definition) repo.TailID {
 func (k *gateKeeper) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := k.gate.Changed()
-		if def, ok := k.site(); ok && k.gate.State() != nil {
-			backoff.Pause(ctx, k.round(ctx, &def))
-			continue
+		var due <-chan time.Time
+		if def, ok := k.site(); ok {
+			due = time.After(k.round(ctx, &def))
+			changed = k.gate.Changed() // the round's own changes need no other
 		}
 		select {
 		case <-changed:
+		case <-due:
 		case <-ctx.Done():
 		}
 	}
@@ -64,7 +66,7 @@ func (k *gateKeeper) run(ctx context.Context) {
 func (k *gateKeeper) round(ctx context.Context, def *schedule.Definition) time.Duration {
 	state := k.gate.State()
 	if state == nil {
-		return 0
+		return closedEvery
 	}
 	if state.Seal.Phase == seal.Replaced {
 		k.logSeal(nil)

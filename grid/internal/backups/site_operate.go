@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
@@ -12,6 +13,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/site"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
+
+// trialFlushTime limits the flush of the sinks before a switch. It finds a failing one while the site still serves.
+const trialFlushTime = 15 * time.Second
 
 // conflictf returns the refusal of a request that the state of the sites does not allow.
 func conflictf(hint, format string, args ...any) error {
@@ -90,6 +94,11 @@ func (m *Manager) checkSwitch(ctx context.Context, def *schedule.Definition, to 
 	defer cancel()
 	if err := m.askMembers(asking, &schedule.SiteRequest{Generation: def.Generation}, func(schedule.MemberState) {}); err != nil {
 		return conflictf("start that member, or remove it", "a switch needs all members: %v", err)
+	}
+	flushing, cancel := context.WithTimeout(ctx, trialFlushTime)
+	defer cancel()
+	if err := m.flushSinks(flushing); err != nil {
+		return conflictf("spacegrid pump status shows why", "%v", err)
 	}
 	return nil
 }

@@ -138,16 +138,26 @@ func (a *attempt) prepare(ctx context.Context, r seal.Record) error {
 	if _, err := a.stepAll(ctx, r, seal.Fenced); err != nil {
 		return err
 	}
-	for _, sink := range a.router.State().Sinks {
-		if sink.Kind == "" || sink.Paused || flushed {
-			continue
-		}
-		if err := a.FlushSink(ctx, sink.Name); err != nil {
-			return fmt.Errorf("sink %s was not flushed within %s (repair it, or pause it to switch without it): %w", sink.Name, switchTime, err)
+	if !flushed {
+		if err := a.flushSinks(ctx); err != nil {
+			return err
 		}
 	}
 	_, err = a.stepAll(ctx, r, seal.Stopped)
 	return err
+}
+
+// flushSinks flushes the sinks that are not paused. One that keeps no watermarks could not catch up at the other site.
+func (m *Manager) flushSinks(ctx context.Context) error {
+	for _, sink := range m.router.State().Sinks {
+		if sink.Kind == "" || sink.Paused {
+			continue
+		}
+		if err := m.FlushSink(ctx, sink.Name); err != nil {
+			return fmt.Errorf("sink %s was not flushed in time (repair it, or pause it to switch without it): %w", sink.Name, err)
+		}
+	}
+	return nil
 }
 
 // stepAll has every member take a step, and retries until ctx ends. It reports whether one had stopped its sinks before.

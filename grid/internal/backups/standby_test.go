@@ -45,6 +45,23 @@ func (r rig) follow(ctx context.Context, s *store.Store, site string) (marks map
 	})
 }
 
+// transactUntilSealed runs transactions of two keys from some goroutines, each until one fails.
+func transactUntilSealed(t *testing.T, g *grid.Grid) {
+	records := recordsOf(t, g)
+	var writers sync.WaitGroup
+	for w := range 4 {
+		writers.Go(func() {
+			var err error
+			for i := 0; i < 10 && err == nil; i++ {
+				err = g.Transact(t.Context(), func(tx *grid.Tx) error {
+					return errors.Join(records.In(tx).Write(record{fmt.Sprint("a", w, i)}), records.In(tx).Write(record{fmt.Sprint("b", w, i)}))
+				})
+			}
+		})
+	}
+	writers.Wait()
+}
+
 // Followers that begin at any time end at the same positions, also over a gap and an outage of the storage. Of two promotions one
 // wins, and the old primary writes no more. The promoted site has whole transactions, and continues the backup.
 func TestFollowAndPromote(t *testing.T) {
@@ -90,7 +107,7 @@ func TestFollowAndPromote(t *testing.T) {
 			}
 			startFollower(2)
 		})
-		transact(t, g)
+		transactUntilSealed(t, g)
 		if running.Wait(); results[0] != results[1] || results[0] != results[2] || !strings.HasSuffix(results[0], "] <nil>") {
 			t.Errorf("the followers end with %q", results)
 		}

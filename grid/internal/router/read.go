@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // Lookup is one read by key, and its result.
@@ -216,7 +217,6 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 			return control.Reply{}, err
 		}
 		if err == nil {
-			sent = true
 			var reply control.Reply
 			// Control commands are idempotent, so an unknown outcome can be retried.
 			if reply, err = svc.Control(ctx, cmd); err == nil {
@@ -225,8 +225,12 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 			if !rpc.Repeatable(err) {
 				return control.Reply{}, err
 			}
+			sent = sent || !errors.Is(err, seal.ErrSealed)
 		}
-		if errors.Is(err, rpc.ErrRouterClosed) || !backoff.Pause(ctx, wait) || r.closed.Load() {
+		if errors.Is(err, rpc.ErrRouterClosed) || !r.afterSeal(ctx, err) || !backoff.Pause(ctx, wait) || r.closed.Load() {
+			if !sent && errors.Is(err, seal.ErrSealed) {
+				return control.Reply{}, err
+			}
 			return control.Reply{}, rpc.Indeterminate(err)
 		}
 	}

@@ -187,7 +187,7 @@ func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 // and the budget for retries is used up.
 func (t *retryLoop) retry(err error) bool {
 	t.reason = err
-	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) || !t.afterSeal(err) {
+	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) || !t.r.afterSeal(t.ctx, err) {
 		return false
 	}
 	if errors.Is(err, admission.ErrRefused) && !t.r.shedRetries.take() {

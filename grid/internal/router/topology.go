@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // RemoteTopology fetches the state of a cluster from any of its members. It starts with seed
@@ -68,7 +69,7 @@ func (t *RemoteTopology) learnFrom(ctx context.Context, question func(rpc.Servic
 	first, found := !t.State().Formed(), t.poll(ctx, question)
 	if !found.foreign {
 		err := t.learnPolled(found)
-		if err == nil && first && generationOf(t.State()) != 0 {
+		if site := seal.ParseSite(t.State().Backups()); err == nil && (first && site.Name != "" || site.Seal.Phase.Sealed()) {
 			err = t.adoptLatestSite(ctx)
 		}
 		return err

@@ -185,7 +185,7 @@ func (f *Follower) apply(ctx context.Context, o *logObject) (err error) {
 	if err = f.cut.object(&o.Head, o.sections); err != nil {
 		err = f.r.damaged(logName(o.Number), err.Error())
 	} else if o.Mark != nil {
-		if f.until, f.last = o.Mark.At, o.Number; o.Primary.Until.After(f.complete) {
+		if f.until, f.last = o.Mark.At, o.Number; !o.Primary.Until.IsZero() {
 			f.complete = o.Primary.Until
 		}
 		err = errors.Join(f.x.passed(ctx, &o.Head, f.until), f.x.flush(ctx), f.x.updateAccount())

@@ -23,7 +23,7 @@ type Progress struct {
 	// is zero while it loads a snapshot.
 	At      time.Time `json:"at"`
 	Applied time.Time `json:"applied,omitzero"`
-	// Lag is the age of Applied, and at least the time for which the member has seen no later one.
+	// Lag is the time since Applied last changed, on the member's monotonic clock, and so a lower bound of its age.
 	Lag time.Duration `json:"lag_ns"`
 	// Generation is that of the last log object that it has read.
 	Generation uint64 `json:"generation"`

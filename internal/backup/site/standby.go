@@ -157,21 +157,27 @@ func (s *Standby) note(ctx context.Context, err error) {
 	}
 }
 
-// Progress returns what the member would report now, and its stored lag. Before it has any state, lags count from its start.
-func (s *Standby) Progress() (p repo.Progress, storedLag time.Duration) {
+// Progress returns what the member would report now.
+func (s *Standby) Progress() repo.Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.Wall()
+	return repo.Progress{
+		Site: s.Site, Member: s.Member, At: s.Wall().UTC(), Applied: s.applied, Lag: time.Since(s.appliedAt),
+		Generation: s.primary.Generation, Expect: s.Expect, Level: space.NewestLevel, Trouble: s.trouble,
+	}
+}
+
+// Lags returns the lags by this member's clocks. While it has no state, they count from when it lost that, or started.
+func (s *Standby) Lags() (stored, applied time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	age := func(at, seen time.Time) time.Duration {
 		if at.IsZero() {
 			return time.Since(seen)
 		}
-		return max(now.Sub(at), time.Since(seen))
+		return max(s.Wall().Sub(at), time.Since(seen))
 	}
-	return repo.Progress{
-		Site: s.Site, Member: s.Member, At: now.UTC(), Applied: s.applied, Lag: age(s.applied, s.appliedAt),
-		Generation: s.primary.Generation, Expect: s.Expect, Level: space.NewestLevel, Trouble: s.trouble,
-	}, age(s.primary.Until, s.primaryAt)
+	return age(s.primary.Until, s.primaryAt), age(s.applied, s.appliedAt)
 }
 
 // report writes the progress until ctx ends. It writes nothing before the log has named a primary, so that a wrong URL leaves no
@@ -184,7 +190,7 @@ func (s *Standby) report(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if p, _ := s.Progress(); p.Generation != 0 {
+		if p := s.Progress(); p.Generation != 0 {
 			limited, cancel := context.WithTimeout(ctx, reportTime)
 			err := s.Repository.Report(limited, &p)
 			if cancel(); err != nil && !failing && ctx.Err() == nil {

@@ -107,7 +107,7 @@ func Summarize(p *repo.Primary, reports []repo.Progress, now time.Time) *Status 
 	return s
 }
 
-// standbyOf sums up the reports of one site. Members that have fallen silent are left out, unless all have.
+// standbyOf sums up the reports of one site. Members that have fallen silent are left out, unless the site needs them.
 func standbyOf(p *repo.Primary, reports []repo.Progress, now time.Time) Site {
 	// Either time may come from a clock that differs from the caller's.
 	live := slices.DeleteFunc(slices.Clone(reports), func(r repo.Progress) bool {
@@ -116,9 +116,9 @@ func standbyOf(p *repo.Primary, reports []repo.Progress, now time.Time) Site {
 	newest := slices.MaxFunc(reports, func(a, b repo.Progress) int { return a.At.Compare(b.At) })
 	s := Site{Name: newest.Site, Role: RoleStandby, Generation: newest.Generation, Members: len(live), Expect: newest.Expect, Level: newest.Level}
 	if s.Members == 0 {
-		live, s.Blocks = []repo.Progress{newest}, []string{"no member has reported since " + newest.At.UTC().Format(repo.TimeFormat)}
+		live, s.Blocks = reports, []string{"no member has reported since " + newest.At.UTC().Format(repo.TimeFormat)}
 	} else if s.Members < s.Expect {
-		s.Blocks = []string{fmt.Sprintf("only %d of the %d members that it needs report", s.Members, s.Expect)}
+		live, s.Blocks = reports, []string{fmt.Sprintf("only %d of the %d members that it needs report", s.Members, s.Expect)}
 	}
 	lag, complete := time.Duration(0), true
 	for i := range live {

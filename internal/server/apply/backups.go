@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
@@ -29,7 +30,7 @@ func parseBackup(e yamlfile.Entry) (_ *backupSpec, err error) {
 		"keep":     value(&s.def.Keep, schedule.ParseDuration),
 		"interval": value(&s.def.Interval, schedule.ParseDuration),
 		"site":     value(&s.def.Site, func(name string) (string, error) { return name, schedule.CheckSite(name) }),
-		"max-lag":  value(&s.def.MaxLag, schedule.ParseDuration),
+		"max-lag":  value(&s.def.MaxLag, time.ParseDuration),
 	})
 	if err == nil && !s.given["to"] {
 		err = e.Errorf("a backup needs the key to, with the URL of its storage")
@@ -79,7 +80,10 @@ func (p *planner) backup(s *backupSpec, have schedule.Definition) error {
 	}
 	want := s.def
 	want.Every, want.Keep, want.Interval = cmp.Or(want.Every, have.Every), cmp.Or(want.Keep, have.Keep), cmp.Or(want.Interval, have.Interval)
-	want.Site, want.MaxLag = cmp.Or(have.Site, want.Site), cmp.Or(want.MaxLag, have.MaxLag) // only a promotion changes a site
+	want.Site = cmp.Or(have.Site, want.Site) // only a promotion changes it
+	if !s.given["max-lag"] {
+		want.MaxLag = have.MaxLag
+	}
 	if err := want.Complete(); err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
 	}

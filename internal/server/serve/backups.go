@@ -78,14 +78,11 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 		limited.AllowDir = onlyBelow(p.backups.dir, "writes backups", "--backup-dir")
 		h.Open = limited.Open
 	}
-	switch {
-	case p.backups.from != "":
+	// A member that has become a standby may still have the --restore-from of its first start, which must not make it serve.
+	if p.backups.from != "" && !p.site.known.follows() {
 		h.OpenRestored = func() (*repo.Repository, error) { return own.Open(p.backups.from) }
-	case p.site.standbyOf != "":
-		h.OpenRestored, h.OfSite = func() (*repo.Repository, error) { return own.Open(p.site.standbyOf) }, true
-	case p.site.known.URL != "":
-		url := p.site.known.URL
-		h.OpenRestored, h.OfSite = func() (*repo.Repository, error) { return h.Open(url) }, true
+	} else {
+		h.OpenRestored, h.OfSite = p.site.followed(own.Open, h.Open), true
 	}
 	if h.OpenRestored != nil {
 		h.Restore = func(ctx context.Context, s *store.Store) error {
@@ -109,8 +106,11 @@ func (p *Process) restore(ctx context.Context, h *schedule.Hosting, s *store.Sto
 		return err
 	}
 	log.Info("no member has data, so a backup is restored", "from", r.Place)
-	began := time.Now()
-	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: p.backups.to, Now: time.Now, Unsecured: p.Config.Security == nil})
+	began, to := time.Now(), p.backups.to
+	if h.OfSite {
+		to = ""
+	}
+	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: to, Now: time.Now, Unsecured: p.Config.Security == nil})
 	if err == nil {
 		log.Info("the backup is restored; its sinks, readers and backups are paused", "to", at.UTC().Format(repo.TimeFormat), "took", time.Since(began))
 	}

@@ -25,7 +25,7 @@ const siteFile = "site.json"
 type siteFlags struct {
 	name, standbyOf string
 
-	known    knownSite // as it was when the member opened
+	known    knownSite // as it was when the member opened, or was released
 	released bool      // the member has stopped in order to become a standby
 }
 
@@ -69,6 +69,19 @@ func (f *Flags) checkSite() error {
 	return nil
 }
 
+// followed returns the function that opens the backup to follow, or nil if there is none. A URL from the command line is trusted,
+// and one from the grid is not.
+func (s *siteFlags) followed(trusted, limited func(url string) (*repo.Repository, error)) func() (*repo.Repository, error) {
+	open, url := trusted, s.standbyOf
+	if url == "" {
+		open, url = limited, s.known.URL
+	}
+	if url == "" {
+		return nil
+	}
+	return func() (*repo.Repository, error) { return open(url) }
+}
+
 // siteName returns the name under which the member follows.
 func (s *siteFlags) siteName() string {
 	if s.standbyOf != "" {
@@ -101,6 +114,9 @@ func readKnownSite(dir string) (known knownSite, err error) {
 	}
 	return known, nil
 }
+
+// follows reports whether the member has set its data aside to become a standby.
+func (k *knownSite) follows() bool { return k.URL != "" && k.Data.Generation == 0 }
 
 // write replaces the file atomically and durably. The zero knownSite removes it.
 func (k *knownSite) write(dir string) error {

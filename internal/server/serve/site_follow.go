@@ -25,7 +25,7 @@ import (
 // followUntilPrimary runs before the grid opens. If the member belongs to a site and has no data, it follows the backup until that
 // site is the primary, or ctx ends. Only its HTTP port is open meanwhile, so that clients try another address at once.
 func (p *Process) followUntilPrimary(ctx context.Context) (err error) {
-	if p.Config.Dir == "" || p.backups.from != "" {
+	if p.Config.Dir == "" {
 		return nil
 	}
 	if p.site.known, err = readKnownSite(p.Config.Dir); err != nil || p.site.standbyOf == "" && p.site.known.URL == "" {
@@ -35,9 +35,12 @@ func (p *Process) followUntilPrimary(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	h := p.hostBackups(log)
-	if err := p.setAsideIfReleased(ctx, &h); err != nil {
+	if err := p.setAsideIfReleased(ctx, log); err != nil {
 		return err
+	}
+	h := p.hostBackups(log)
+	if !h.OfSite {
+		return nil
 	}
 	if _, err := os.Stat(filepath.Join(p.Config.Dir, "raft")); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -130,23 +133,23 @@ func (p *Process) checkAccount(h *schedule.Hosting, a *backup.Account) error {
 
 // answerStandby serves the HTTP port of a standby. It is ready, so that a rolling update goes on, but it is no primary.
 func answerStandby(w http.ResponseWriter, r *http.Request, member *site.Standby) {
-	progress, stored := member.Progress()
 	switch r.URL.Path {
 	case "/healthz":
 		fmt.Fprintln(w, "ok")
 	case "/readyz":
 		fmt.Fprintln(w, "ready")
 	case "/metrics":
-		writeStandbyMetrics(w, &progress, stored)
+		writeStandbyMetrics(w, member)
 	default:
 		w.Header().Set("Retry-After", "1")
-		http.Error(w, "[-] primary failed: site "+progress.Site+" is a standby\nnot ready", http.StatusServiceUnavailable)
+		http.Error(w, "[-] primary failed: site "+member.Site+" is a standby\nnot ready", http.StatusServiceUnavailable)
 	}
 }
 
-func writeStandbyMetrics(w http.ResponseWriter, p *repo.Progress, stored time.Duration) {
-	behind := 0
-	if p.Trouble != "" || p.Lag > site.BehindAfter {
+func writeStandbyMetrics(w http.ResponseWriter, member *site.Standby) {
+	p, behind := member.Progress(), 0
+	stored, applied := member.Lags()
+	if p.Trouble != "" || applied > site.BehindAfter {
 		behind = 1
 	}
 	writeBuildInfo(w)
@@ -156,6 +159,6 @@ func writeStandbyMetrics(w http.ResponseWriter, p *repo.Progress, stored time.Du
 	gauge("site_primary", "site", p.Site, 0)
 	gauge("site_generation", "site", p.Site, p.Generation)
 	gauge("site_stored_lag_seconds", "site", p.Site, stored.Seconds())
-	gauge("site_applied_lag_seconds", "site", p.Site, p.Lag.Seconds())
+	gauge("site_applied_lag_seconds", "site", p.Site, applied.Seconds())
 	gauge("alarm", "name", "standby-behind", behind)
 }

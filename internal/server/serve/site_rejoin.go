@@ -2,7 +2,6 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -84,10 +83,15 @@ func (p *Process) watchSite(ctx context.Context, g *grid.Grid, log *slog.Logger)
 		}
 		var again <-chan time.Time
 		if gate.State().Refusal(seal.Request) != nil {
-			if isReleased(ctx, &h, &known) {
+			switch {
+			case !isReleased(ctx, &h, &known):
+				again = time.After(releasedEvery)
+			case p.Config.Dir != "":
+				p.site.known = known
 				return true
+			default: // after a restart it would form an empty grid, and serve
+				log.Warn("this member stays sealed, because a standby needs a data directory (start it with --dir, --site and --standby-of)")
 			}
-			again = time.After(releasedEvery)
 		}
 		select {
 		case <-changed:
@@ -115,24 +119,15 @@ func (p *Process) restartAsStandby(err error) error {
 	if err != nil {
 		p.notef("while stopping: %v", err)
 	}
-	if p.Config.Dir == "" {
-		return errors.New("another site is the primary, and a standby needs a data directory (start this member with --dir, --site and --standby-of)")
-	}
-	if p.site.known, err = readKnownSite(p.Config.Dir); err != nil {
-		return err
-	}
 	if err := p.becomeStandby(); err != nil {
 		return err
-	}
-	if p.backups.from != "" {
-		return errors.New("another site is the primary (start this member without --restore-from, and it follows)")
 	}
 	return restart()
 }
 
 // setAsideIfReleased is for a member that was down when its site became a standby, or died in between.
-func (p *Process) setAsideIfReleased(ctx context.Context, h *schedule.Hosting) error {
-	if !isReleased(ctx, h, &p.site.known) {
+func (p *Process) setAsideIfReleased(ctx context.Context, log *slog.Logger) error {
+	if !isReleased(ctx, new(p.hostBackups(log)), &p.site.known) {
 		return nil
 	}
 	return p.becomeStandby()

@@ -69,6 +69,8 @@ type Self interface {
 	Due() map[string]int
 	// Memory returns the live heap as a share of its limit.
 	Memory() float64
+	// Superseded returns an error if another site takes over from the member's.
+	Superseded() error
 }
 
 // Address names a member and its peer address.

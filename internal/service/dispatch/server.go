@@ -30,6 +30,11 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 	if k >= kindForward && who != nil {
 		return replyOf(who.Check(access.Need{For: "request of a member"}))
 	}
+	if k == kindCall && s == nil && d.cfg.Self != nil {
+		if err := d.cfg.Self.Superseded(); err != nil {
+			return failure(statusDeclined, "%v", err)
+		}
+	}
 	switch {
 	case k == kindForward, k == kindCall && s == nil:
 		return d.answerCall(ctx, parent, k, body, send)

@@ -98,6 +98,8 @@ func Signals() []Signal {
 		{"Sinks", "Changes delivered", "ops", "{{sink}}", `sum by (sink) (rate(spacegrid_pump_durable_total{JOB}[WINDOW]))`, nil},
 		{"Sinks", "Dead letters", "short", "{{sink}}", `sum by (sink) (spacegrid_pump_dead_letters{JOB})`, nil},
 
+		{"Sites", "Stored lag", "s", "{{site}}", `max by (site) (spacegrid_site_stored_lag_seconds{JOB})`, nil},
+		{"Sites", "Applied lag", "s", "{{site}}", `max by (site) (spacegrid_site_applied_lag_seconds{JOB})`, nil},
 		{"Readers", "Lag", "s", "{{reader}}", `max by (reader) (spacegrid_reader_lag_seconds{JOB})`, nil},
 		{"Readers", "Log kept by the database", "bytes", "{{reader}}", `max by (reader) (spacegrid_reader_retained_bytes{JOB})`, nil},
 		{"Readers", "Changes applied", "ops", "{{reader}}", `sum by (reader) (rate(spacegrid_reader_changes_total{JOB}[WINDOW]))`, nil},

@@ -62,6 +62,21 @@ function Readers({ readers }) {
     ]} />`;
 }
 
+const lagOf = (seconds) => (seconds === undefined ? 'unknown' : millis(Math.ceil(seconds * 1000)));
+
+function Sites({ site }) {
+  const own = { name: site.name, role: site.sealed ? 'sealed' : 'primary', lag: site.stored_lag_seconds, of: 'stored', problem: site.sealed };
+  const standbys = (site.standbys ?? []).map((s) => ({ ...s, role: 'standby', lag: s.applied_lag_seconds, of: 'applied' }));
+  return html`
+    <h2>Sites, in generation ${site.generation}</h2>
+    <${Table} label="Sites" rows=${[own, ...standbys]} id=${(s) => s.name} columns=${[
+      ['Site', (s) => html`<b>${s.name}</b>`],
+      ['Role', (s) => s.role],
+      ['Lag', (s) => html`${lagOf(s.lag)}<small>${s.of}</small>`, 'number'],
+      ['Problem', (s) => s.problem ?? '', 'prose'],
+    ]} />`;
+}
+
 export function Pump({ view, query, who, theme, reload }) {
   const points = useHistory();
   const [resyncing, setResyncing] = useState();
@@ -78,7 +93,7 @@ export function Pump({ view, query, who, theme, reload }) {
   const chosen = refusing.find((s) => s.name === query.sink) ?? refusing[0];
   return html`
     <${Heading} title="Pump">Every change is delivered to the sinks in order and takes effect once.<//>
-    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => /^(sink|reader) /.test(a.where))} />
+    <${Alarms} view=${view} alarms=${view.alarms.filter((a) => /^(sink|reader|site) /.test(a.where))} />
     <${Failure} error=${error} />
     ${view.sinks.length > 0 && html`<${Table} label="Sinks" rows=${view.sinks} id=${(s) => s.name} columns=${[
       ['Sink', (s) => (s.dead_letters ? html`<a href=${link('pump', { sink: s.name })}>${s.name}</a>` : html`<b>${s.name}</b>`)],
@@ -94,6 +109,7 @@ export function Pump({ view, query, who, theme, reload }) {
         ${button(s, 'Flush', 'is up to date')}`, 'actions'],
     ]} />`}
     ${chosen && html`<${Letters} key=${chosen.name} sink=${chosen} after=${query.after} onChange=${reload} />`}
+    ${view.site && html`<${Sites} site=${view.site} />`}
     ${view.readers && html`<${Readers} readers=${view.readers} />`}
     ${view.sinks.length > 0 && html`
       <h2>All sinks, in the last hour</h2>

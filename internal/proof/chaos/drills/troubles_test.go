@@ -237,6 +237,18 @@ var troubles = map[string]func(*testing.T) trouble{
 		return trouble{s, "member m1", func() { s.run("echo 'spaces: {orders: {key: id}}' > " + file) }}
 	},
 	"backup-old": func(t *testing.T) trouble { return trouble{start(t, 1, "--alarm-backup", "24h"), "member m1", nil} },
+	"site-sealed": func(t *testing.T) trouble {
+		s, dir := withSite(t, "--max-lag 4s")
+		s.run(fmt.Sprintf("mv %[1]s %[1]s.away && touch %[1]s", dir))
+		return trouble{s, "site east", func() { s.run(fmt.Sprintf("rm %[1]s && mv %[1]s.away %[1]s", dir)) }}
+	},
+	"standby-behind": func(t *testing.T) trouble {
+		s, dir := withSite(t, "")
+		// A standby that has reported once, and then stopped.
+		s.run(fmt.Sprintf(`spacegrid serve --dir %[2]s --site west --standby-of file://%[1]s --resp - --http - &
+			until spacegrid site status --json | grep -q applied_lag; do sleep 0.2; done; kill $!`, dir, t.TempDir()))
+		return trouble{s, "site west", func() { s.run("spacegrid site forget west --from file://" + dir) }}
+	},
 	"versions-differ": func(t *testing.T) trouble {
 		s, upgrade := withOlder(t)
 		s.await(raisedWithin, func() error {
@@ -253,6 +265,13 @@ var troubles = map[string]func(*testing.T) trouble{
 		upgrade()
 		return trouble{s, "cluster", nil}
 	},
+}
+
+// withSite starts a primary site that is backed up to a directory.
+func withSite(t *testing.T, flags string) (s *stage, dir string) {
+	s, dir = start(t, 1), t.TempDir()+"/backup"
+	s.run("spacegrid backup add dr --interval 1s --site east --to file://" + dir + " " + flags + " && spacegrid backup now dr")
+	return s, dir
 }
 
 // crowded leaves so many bytes of a member's disk free.
