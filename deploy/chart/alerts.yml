@@ -45,6 +45,13 @@ groups:
         annotations:
           summary: "Replicas have diverged and no majority agrees"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridSiteSealed
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="site-sealed"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A site refuses requests because another is, or may be, the primary"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridSinkHeldBack
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="sink-held-back"}) == 1
         for: 1m
@@ -107,6 +114,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A member refuses requests that it cannot answer in time"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridStandbyBehind
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="standby-behind"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A standby site or its backup lags, or the site could not take over"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridSinkAway
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="sink-away"}) == 1

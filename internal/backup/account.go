@@ -27,7 +27,10 @@ type Account struct {
 			Sink   space.SinkID `json:"sink"`
 		} `json:"readers"`
 	}
-	spaces []space.Definition
+	// spaces are those of the log, and lastLogged is the highest ID that it has had. The control state is ahead of the log, and
+	// agreed are its spaces as of the last Update.
+	spaces, agreed []space.Definition
+	lastLogged     space.ID
 }
 
 // jsonObject is an object whose fields are kept unread.
@@ -53,6 +56,7 @@ func ParseAccount(b []byte) (*Account, error) {
 		}
 		a.spaces = append(a.spaces, def)
 	}
+	a.agreed, a.lastLogged = slices.Clone(a.spaces), a.known.LastSpace
 	return a, nil
 }
 
@@ -97,14 +101,14 @@ func (a *Account) Apply(c *space.Change) error {
 	exists := slices.ContainsFunc(a.spaces, func(d space.Definition) bool { return d.ID == c.Space })
 	if c.Op == space.Dropped {
 		a.spaces = slices.DeleteFunc(a.spaces, func(d space.Definition) bool { return d.ID == c.Space })
-	} else if exists || c.Space > a.known.LastSpace {
+	} else if exists || c.Space > a.lastLogged {
 		def, err := space.DecodeDefinition(c.Value)
 		if err != nil {
 			return damaged("a definition does not read")
 		}
 		a.spaces = append(slices.DeleteFunc(a.spaces, func(d space.Definition) bool { return d.Name == def.Name }), def)
 	}
-	a.known.LastSpace = max(a.known.LastSpace, c.Space)
+	a.known.LastSpace, a.lastLogged = max(a.known.LastSpace, c.Space), max(a.lastLogged, c.Space)
 	return nil
 }
 
@@ -114,7 +118,7 @@ func (a *Account) Update(b []byte) error {
 	if err != nil {
 		return err
 	}
-	newer.spaces, newer.known.LastSpace = a.spaces, max(a.known.LastSpace, newer.known.LastSpace)
+	newer.spaces, newer.lastLogged, newer.known.LastSpace = a.spaces, a.lastLogged, max(a.known.LastSpace, newer.known.LastSpace)
 	*a = *newer
 	return nil
 }
@@ -144,7 +148,9 @@ type Promoted struct {
 // after a cold start. The backup with a site goes on in the new generation. Unless the promotion is planned, sinks, readers and
 // other backups are paused, because the old site may still be using their databases and storage.
 func (a *Account) ForPromotion(p Promoted) ([]byte, error) {
-	if !p.Planned {
+	if p.Planned {
+		a.spaces = a.agreed // the last mark of a sealed site has every acknowledged change of them
+	} else {
 		a.known.LastSpace += tailSpaces // a client ends if an ID that it has seen gets another meaning
 	}
 	pending := a.detach(p.Fork, !p.Planned)
