@@ -133,7 +133,7 @@ func switchThereAndBack(t *testing.T, w *world, j *journal) {
 		}
 	})
 	var version space.Seq
-	for _, sites := range [][2]*testSite{{east, west}, {west, east}} {
+	for _, sites := range [][2]*testSite{{east, west}, {west, east}, {east, west}} {
 		from, to := sites[0], sites[1]
 		to.standBy()
 		must(t, manage.Sites{Grid: w.dial(from)}.Switch(ctx, to.name, time.Second))
@@ -146,7 +146,7 @@ func switchThereAndBack(t *testing.T, w *world, j *journal) {
 			return err == nil && released && head.Begun()
 		})
 		from.stop()
-		next, err := records.Write(ctx, record{"at " + to.name})
+		next, err := records.Write(ctx, record{"after a switch"})
 		if must(t, err); next < version+1<<32 {
 			t.Errorf("version %d follows %d", next, version)
 		}
@@ -162,7 +162,7 @@ func switchThereAndBack(t *testing.T, w *world, j *journal) {
 		}
 	}
 	applied := len(acknowledged) + len(slices.DeleteFunc(unknown, func(i int) bool { return !keys[fmt.Sprint("a", i)] }))
-	if n, err := list.Len(ctx); err != nil || int(n) != applied || len(keys) != 2*applied+2 || j.resyncs > 0 {
+	if n, err := list.Len(ctx); err != nil || int(n) != applied || len(keys) != 2*applied+1 || j.resyncs > 0 {
 		t.Errorf("%d transactions have left %d elements, %d keys and %d resyncs: %v", applied, n, len(keys), j.resyncs, err)
 	}
 }

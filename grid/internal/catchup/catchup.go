@@ -38,7 +38,7 @@ var (
 )
 
 // Run blocks until a sink has all that was restored. cfg is that of the sink's pump; its Ordering only needs to be non-nil for an
-// ordered sink. epoch must be above those of the old grid's leaders, and of earlier calls.
+// ordered sink. epoch must be above that of earlier calls, and above the number of elections that the old grid has had.
 //
 // It writes nothing if it fails with ErrAhead, ErrUnrelated or repo.ErrNotKept. It does nothing for a sink that is empty or keeps
 // no watermarks.

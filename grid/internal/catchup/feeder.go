@@ -64,7 +64,9 @@ func newFeeder(forks []repo.Fork, stored []space.Position, epoch space.Epoch) (f
 			f.empty, after = true, append(after, end.Seq)
 			continue
 		}
-		f.sources[p] = &source{f: f, description: datapump.Description{History: end.History, Origin: at, Epoch: epoch, Last: at.Seq}}
+		// The old leaders' epochs began at the first seq of their history, which may be far ahead of this member's clock.
+		above := epoch + space.Epoch(end.Seq)
+		f.sources[p] = &source{f: f, description: datapump.Description{History: end.History, Origin: at, Epoch: above, Last: at.Seq}}
 		after = append(after, at.Seq)
 	}
 	return f, after
