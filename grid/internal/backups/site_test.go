@@ -192,6 +192,51 @@ func TestASwitchOutlivesItsCommandAndHost(t *testing.T) {
 	})
 }
 
+// A switch is completed after all members of the primary have restarted in its midst.
+func TestASwitchOutlivesARestart(t *testing.T) {
+	runSites(t, func(t *testing.T, w *world) {
+		east, west := w.twoSites(2, 1, 0)
+		g := w.dial(east, west)
+		write(t, g, "last", 1)
+		switched := make(chan error, 1)
+		go func() { switched <- manage.Sites{Grid: g}.Switch(t.Context(), "west", 0) }()
+		east.awaitPhase(seal.Switching)
+		east.link.away.Store(true)
+		east.stop()
+		east.link.away.Store(false)
+		east.start()
+		if must(t, <-switched); !keysOf(t, g)["last0"] || w.status().Primary != "west" {
+			t.Errorf("the sites: %+v", w.status())
+		}
+	})
+}
+
+// Of two promotions that have read the same head, one takes effect, and only its site starts.
+func TestTwoPromotionsAtOnce(t *testing.T) {
+	runSites(t, func(t *testing.T, w *world) {
+		east, west := w.twoSites(1, 1, 0)
+		north := w.site("north", 1)
+		north.standBy()
+		west.link.onPut.Store(new(func(put func() error) error {
+			_, err := north.repository.Promote(t.Context(), "north", 1)
+			return errors.Join(err, put())
+		}))
+		_, err := west.repository.Promote(t.Context(), "west", 1)
+		if replaced, ok := errors.AsType[*repo.ReplacedError](err); !ok || replaced.By.Site != "north" {
+			t.Errorf("the second promotion: %v", err)
+		}
+		write(t, north.member(0), "k", 1)
+		east.awaitPhase(seal.Replaced)
+		w.await("west follows north", func() bool {
+			s := w.status().Find("west")
+			return s.Generation == 2 && s.Problem() == ""
+		})
+		if west.members[0].Load() != nil {
+			t.Error("west has started")
+		}
+	})
+}
+
 // The put of a promotion may take effect long after it has failed. The site unseals only once that is ruled out.
 func TestALatePromotionLeavesOnePrimary(t *testing.T) {
 	for _, winner := range []string{"east", "west"} {
