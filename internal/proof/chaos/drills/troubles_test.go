@@ -240,6 +240,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	"site-sealed": func(t *testing.T) trouble {
 		s, dir := withSite(t, "--max-lag 4s")
 		s.run(fmt.Sprintf("mv %[1]s %[1]s.away && touch %[1]s", dir))
+		s.run("while spacegrid write default k v --timeout 1s; do sleep 0.2; done")
 		return trouble{s, "site east", func() { s.run(fmt.Sprintf("rm %[1]s && mv %[1]s.away %[1]s", dir)) }}
 	},
 	"standby-behind": func(t *testing.T) trouble {
@@ -247,6 +248,7 @@ var troubles = map[string]func(*testing.T) trouble{
 		// A standby that has reported once, and then stopped.
 		s.run(fmt.Sprintf(`spacegrid serve --dir %[2]s --site west --standby-of file://%[1]s --resp - --http - &
 			until spacegrid site status --json | grep -q applied_lag; do sleep 0.2; done; kill $!`, dir, t.TempDir()))
+		s.run("until spacegrid site status --json | grep -q blocks; do sleep 1; done")
 		return trouble{s, "site west", func() { s.run("spacegrid site forget west --from file://" + dir) }}
 	},
 	"versions-differ": func(t *testing.T) trouble {
