@@ -192,6 +192,7 @@ type localNode struct {
 	copyThrottle copyThrottle
 	dismissal    removalHandler
 	connectors   connectorPlane
+	replacement  replacement
 	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
@@ -244,6 +245,7 @@ func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
@@ -264,7 +266,7 @@ func newNode(cfg NodeConfig) *localNode {
 	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs}
 	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
 		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
-		replicaOf: n.replicaOf, syncGate: func() { n.security.gate.Sync() },
+		replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },
 	}}
 	return n
 }
@@ -297,6 +299,7 @@ func (n *localNode) open(ctx context.Context) error {
 		return err
 	}
 	n.loadZeros()
+	n.observeSite()
 	n.connectors.start(n)
 	n.startPressureMonitor()
 	n.serve()
@@ -311,6 +314,7 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	n.wg.Go(n.followPeers)
+	n.wg.Go(n.watchSeal)
 	if deploying(&n.cfg) {
 		n.wg.Go(n.announceDeployed)
 	}

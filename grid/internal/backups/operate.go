@@ -37,8 +37,11 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	if level := m.router.State().Level; level < space.LevelOperations {
 		return nil, schedule.LevelError(level)
 	}
-	if q.Do == schedule.DoStatus || q.Do == schedule.DoNow {
+	switch q.Do {
+	case schedule.DoStatus, schedule.DoNow:
 		return m.statuses(ctx, &q)
+	case schedule.DoSwitch, schedule.DoUnseal, schedule.DoRejoin, schedule.DoMember:
+		return m.operateSite(ctx, &q)
 	}
 	for try := 1; ; try++ {
 		if err := m.edit(ctx, &q); !errors.Is(err, cluster.ErrConflict) || try == editTries {
@@ -85,7 +88,15 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 	before := m.router.State().Backups()
 	settings := schedule.ParseSettings(before)
 	all := settings.Backups
-	switch i := named(all, q.Name); {
+	if q.Do == schedule.DoAdd {
+		q.Name = q.Definition.Name
+	}
+	i := named(all, q.Name)
+	if i >= 0 {
+		err = m.checkSiteEdit(&all[i], q)
+	}
+	switch {
+	case err != nil:
 	case q.Do == schedule.DoAdd:
 		all, err = m.add(ctx, all, q.Definition)
 	case i < 0:
@@ -122,7 +133,10 @@ func (m *Manager) add(ctx context.Context, all []schedule.Definition, def schedu
 	}
 	old := all[i]
 	def.Paused, def.TakenFrom = old.Paused, old.TakenFrom
-	if all[i] = def; def.To == old.To {
+	if err := m.keepSite(ctx, all, &old, &def); err != nil {
+		return nil, err
+	}
+	if all[i] = def; def.To == old.To && def.Site == old.Site {
 		return all, nil
 	}
 	_, err := m.check(ctx, &def, false)
@@ -151,7 +165,7 @@ func (m *Manager) check(ctx context.Context, def *schedule.Definition, takeOver 
 	if takenFrom = def.TakenFrom; takeOver {
 		takenFrom = head.Cluster
 	}
-	return takenFrom, m.checkOwner(r, &head, def.Name, takenFrom)
+	return takenFrom, m.checkOwner(r, &head, def, takenFrom)
 }
 
 func (m *Manager) open(url string) (*repo.Repository, error) {
@@ -165,9 +179,12 @@ func (m *Manager) open(url string) (*repo.Repository, error) {
 	return r, nil
 }
 
-// checkOwner refuses a repository that another cluster writes to.
-func (m *Manager) checkOwner(r *repo.Repository, head *repo.Head, name, takenFrom string) error {
-	own := m.router.State()
+// checkOwner refuses a repository that another cluster or another site writes to.
+func (m *Manager) checkOwner(r *repo.Repository, head *repo.Head, def *schedule.Definition, takenFrom string) error {
+	own, name := m.router.State(), def.Name
+	if head.Cluster == own.Cluster.String() && head.Primary.Generation > def.Generation {
+		return &repo.ReplacedError{By: head.Primary}
+	}
 	if head.Number == 0 || head.Cluster == own.Cluster.String() || head.Cluster == takenFrom {
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const day = 24 * time.Hour
@@ -46,6 +47,13 @@ type Definition struct {
 	Paused   bool          `json:"paused"`
 	// TakenFrom is another cluster whose backup this one may continue.
 	TakenFrom string `json:"taken_from,omitempty"`
+	// Site is set if standby sites follow the backup, and names this one. At most one backup of a grid has a site.
+	// Generation is the one in which it is the primary, and MaxLag that of repo.Primary.
+	Site       string        `json:"site,omitempty"`
+	Generation uint64        `json:"generation,omitempty"`
+	MaxLag     time.Duration `json:"max_lag_ns,omitempty"`
+	// Seal is the last switch or promotion. seal.Site reads these four fields by their names.
+	Seal seal.Record `json:"seal,omitzero"`
 }
 
 // Complete fills in the defaults, and reports what is wrong. It does not look into To.
@@ -64,7 +72,7 @@ func (d *Definition) Complete() error {
 		return fmt.Errorf("a snapshot every %s, kept for %s, makes more than %d (take fewer, or keep them for less time)",
 			FormatDuration(d.Every), FormatDuration(d.Keep), MaxSnapshots/2)
 	}
-	return nil
+	return d.checkSite()
 }
 
 // ParseDuration reads a positive duration as package time does, or a number of days such as 14d.
@@ -116,7 +124,8 @@ type Request struct {
 	TakeOver   bool       `json:"take_over,omitempty"` // of DoResume
 	Probe      string     `json:"probe,omitempty"`     // of DoCheck
 	// Since asks for a snapshot that is begun after this time. It is Status.Awaited of the last answer.
-	Since time.Time `json:"since,omitzero"`
+	Since time.Time   `json:"since,omitzero"`
+	Site  SiteRequest `json:"site,omitzero"`
 }
 
 // The states of a backup.
@@ -148,6 +157,8 @@ type Hosting struct {
 	Restore func(context.Context, *store.Store) error
 	// OpenRestored returns the repository that Restore reads. It may be nil.
 	OpenRestored func() (*repo.Repository, error)
+	// OfSite says that nobody has asked for Restore, which is there for a primary site that has lost all its data.
+	OfSite bool
 }
 
 // LevelError returns the refusal of a grid that is below space.LevelOperations.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
@@ -28,6 +29,8 @@ func parseBackup(e yamlfile.Entry) (_ *backupSpec, err error) {
 		"every":    value(&s.def.Every, schedule.ParseDuration),
 		"keep":     value(&s.def.Keep, schedule.ParseDuration),
 		"interval": value(&s.def.Interval, schedule.ParseDuration),
+		"site":     value(&s.def.Site, func(name string) (string, error) { return name, schedule.CheckSite(name) }),
+		"max-lag":  value(&s.def.MaxLag, time.ParseDuration),
 	})
 	if err == nil && !s.given["to"] {
 		err = e.Errorf("a backup needs the key to, with the URL of its storage")
@@ -77,6 +80,10 @@ func (p *planner) backup(s *backupSpec, have schedule.Definition) error {
 	}
 	want := s.def
 	want.Every, want.Keep, want.Interval = cmp.Or(want.Every, have.Every), cmp.Or(want.Keep, have.Keep), cmp.Or(want.Interval, have.Interval)
+	want.Site = cmp.Or(have.Site, want.Site) // only a promotion changes it
+	if !s.given["max-lag"] {
+		want.MaxLag = have.MaxLag
+	}
 	if err := want.Complete(); err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: err.Error()}
 	}
@@ -87,6 +94,8 @@ func (p *planner) backup(s *backupSpec, have schedule.Definition) error {
 		changed(d, "every", schedule.FormatDuration(have.Every), schedule.FormatDuration(want.Every))
 		changed(d, "keep", schedule.FormatDuration(have.Keep), schedule.FormatDuration(want.Keep))
 		changed(d, "interval", have.Interval, want.Interval)
+		changed(d, "site", have.Site, want.Site)
+		changed(d, "max-lag", have.MaxLag, want.MaxLag)
 		if c.Action, c.Details = Alter, d.details; len(d.details) == 0 {
 			return nil
 		}

@@ -78,10 +78,15 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 		limited.AllowDir = onlyBelow(p.backups.dir, "writes backups", "--backup-dir")
 		h.Open = limited.Open
 	}
-	if p.backups.from != "" {
+	// A member that has become a standby may still have the --restore-from of its first start, which must not make it serve.
+	if p.backups.from != "" && !p.site.known.follows() {
 		h.OpenRestored = func() (*repo.Repository, error) { return own.Open(p.backups.from) }
+	} else {
+		h.OpenRestored, h.OfSite = p.site.followed(own.Open, h.Open), true
+	}
+	if h.OpenRestored != nil {
 		h.Restore = func(ctx context.Context, s *store.Store) error {
-			err := p.restore(ctx, own, s, log)
+			err := p.restore(ctx, &h, s, log)
 			if err != nil && ctx.Err() == nil {
 				p.backups.stop(fmt.Errorf("%w: %w", errRestore, err))
 				<-ctx.Done() // so that the member does not try again while it stops
@@ -92,14 +97,20 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 	return h
 }
 
-func (p *Process) restore(ctx context.Context, opener location.Opener, s *store.Store, log *slog.Logger) error {
-	r, err := opener.Open(p.backups.from)
+func (p *Process) restore(ctx context.Context, h *schedule.Hosting, s *store.Store, log *slog.Logger) error {
+	r, err := h.OpenRestored()
+	if err == nil && h.OfSite {
+		err = p.site.checkPrimary(ctx, r)
+	}
 	if err != nil {
 		return err
 	}
 	log.Info("no member has data, so a backup is restored", "from", r.Place)
-	began := time.Now()
-	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: p.backups.to, Now: time.Now, Unsecured: p.Config.Security == nil})
+	began, to := time.Now(), p.backups.to
+	if h.OfSite {
+		to = ""
+	}
+	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: to, Now: time.Now, Unsecured: p.Config.Security == nil})
 	if err == nil {
 		log.Info("the backup is restored; its sinks, readers and backups are paused", "to", at.UTC().Format(repo.TimeFormat), "took", time.Since(began))
 	}
