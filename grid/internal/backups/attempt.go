@@ -59,6 +59,7 @@ type jobResult struct {
 	begun    time.Time
 	audit    bool
 	missing  string // the object that an audit has missed
+	released []repo.TailID
 	err      error
 }
 
@@ -241,6 +242,7 @@ func (a *attempt) wait(ctx context.Context) error {
 		case err := <-a.changes.ended:
 			return err
 		case result := <-a.job:
+			a.writer.ReleaseTails(result.released)
 			switch a.job = nil; {
 			case !result.audit:
 				a.complete = result

@@ -14,7 +14,7 @@ const (
 	auditEvery     = time.Hour
 )
 
-// startAudit starts the job that looks for missing objects, if it is due.
+// startAudit starts the job that looks for missing objects, and for forks that no site needs any more, if it is due.
 func (a *attempt) startAudit(ctx context.Context) {
 	if time.Since(a.spotChecked) < spotCheckEvery {
 		return
@@ -23,12 +23,16 @@ func (a *attempt) startAudit(ctx context.Context) {
 	if a.job, a.spotChecked = done, time.Now(); whole {
 		a.audited = a.spotChecked
 	}
+	tails := a.writer.HeldTails()
 	a.running.Go(func() {
 		result := jobResult{audit: true}
 		if whole {
 			_, result.missing, result.err = a.repository.Audit(ctx, catalog)
 		} else {
 			result.missing, result.err = a.repository.SpotCheck(ctx, catalog)
+		}
+		if result.err == nil {
+			result.released, result.err = a.repository.ReleasedTails(ctx, tails)
 		}
 		done <- result
 	})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/backup"
 )
 
 // TimeFormat is how messages print a time: RFC 3339 with milliseconds.
@@ -30,6 +32,8 @@ type Span struct {
 	Last      uint64     `json:"last"`      // the log object with that mark
 	// Gap says why the span has ended. It is empty for the one that is being written.
 	Gap string `json:"gap,omitempty"`
+	// Held is set if the span is kept only as the fork of a failover. It is the log object of that promotion.
+	Held uint64 `json:"held,omitempty"`
 }
 
 // Catalog lists the spans of a repository, oldest first. Only the last can be without a snapshot. It is
@@ -86,16 +90,32 @@ func (c Catalog) describe() string {
 	return "these times can be restored: " + strings.Join(spans, ", ")
 }
 
-// pruned returns the catalog without what only times before cutoff need. The newest snapshot always stays.
-func (c Catalog) pruned(cutoff time.Time) Catalog {
-	for len(c.Restorable()) > 1 && c[0].Until.Before(cutoff) {
-		c = c[1:]
+// pruned returns the catalog without what only times before cutoff need. The newest snapshot always stays, and
+// so does the end of each span that ends at one of the forks.
+func (c Catalog) pruned(cutoff time.Time, forks ...backup.Point) Catalog {
+	var held Catalog
+	for ; len(c.Restorable()) > 1 && c[0].Until.Before(cutoff); c = c[1:] {
+		if span, ok := c[0].heldFor(forks); ok {
+			held = append(held, span)
+		}
 	}
 	c = slices.Clone(c)
 	for len(c) > 0 && len(c[0].Snapshots) > 1 && !c[0].Snapshots[1].At.After(cutoff) {
 		c[0].Snapshots = c[0].Snapshots[1:]
 	}
-	return c
+	return append(held, c...)
+}
+
+// sweepable reports whether any log object from first to last lies before the first snapshot, or between a held span and
+// the next. The catalog must have a snapshot.
+func (c Catalog) sweepable(first, last uint64) bool {
+	c = c.Restorable()
+	for i := 1; i < len(c); i++ {
+		if c[i-1].Held != 0 && last > c[i-1].Held && first < c[i].Snapshots[0].Log {
+			return true
+		}
+	}
+	return first < c[0].Snapshots[0].Log
 }
 
 // ParseTime reads a time in RFC 3339. It refuses one without a zone, which would depend on the machine.

@@ -45,6 +45,25 @@ func TestPruning(t *testing.T) {
 	}
 }
 
+// The fork of a failover outlives the cutoff with one snapshot, and holds neither later spans nor their log objects.
+func TestPruningKeepsAFork(t *testing.T) {
+	fork := spanOf(35, "promoted", 10, 20, 30)
+	fork.Last = 35
+	point := backup.Point{Head: 36, At: fork.Until}
+	held := Catalog{fork, spanOf(45, "gap", 40), spanOf(70, "", 50, 60)}.pruned(time.Unix(999, 0), point)
+	if got := held.Snapshots(); len(got) != 2 || got[0].Log != 30 || got[1].Log != 60 {
+		t.Fatalf("the snapshots are %v", got)
+	}
+	for n, want := range map[uint64]bool{29: true, 30: false, 36: false, 37: true, 59: true, 60: false} {
+		if held.sweepable(n, n) != want {
+			t.Errorf("object %d is swept: %v", n, !want)
+		}
+	}
+	if got := held.pruned(time.Unix(999, 0)).Snapshots(); len(got) != 1 {
+		t.Errorf("after the release, the snapshots are %v", got)
+	}
+}
+
 // A time selects the last snapshot before it. One in a gap, or without a zone, is refused with the spans.
 func TestResolve(t *testing.T) {
 	c := Catalog{spanOf(25, "gap", 10, 20), spanOf(55, "gap", 50), spanOf(59, "")}

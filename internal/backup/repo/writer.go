@@ -20,6 +20,7 @@ type Writer struct {
 	r        *Repository
 	head     Head   // with the number of the last object written, and the rest for the next one
 	sections []byte // of the next object
+	released []TailID
 }
 
 // Append returns a writer that continues after head, in the name of a cluster and with a host's term.
@@ -75,7 +76,7 @@ func (w *Writer) Mark(ctx context.Context, m Mark, s *Snapshot, cutoff time.Time
 	m.At = slices.MaxFunc(times, time.Time.Compare)
 	open.Until, open.Last = m.At, w.head.Number+1
 	before := len(w.head.Spans.Snapshots())
-	w.head.Spans = w.head.Spans.pruned(cutoff)
+	w.head.Spans = w.head.Spans.pruned(cutoff, w.heldForks()...)
 	pruned = len(w.head.Spans.Snapshots()) < before
 	if w.head.Loss != nil && w.head.Loss.At.Before(cutoff) {
 		w.head.Loss, pruned = nil, true
@@ -139,8 +140,8 @@ func (r *Repository) Sweep(ctx context.Context, c Catalog, last uint64) error {
 	}
 	dirs, err := r.numbers(ctx, logDir)
 	for _, dir := range dirs {
-		if first := dir * logsPerDir; err == nil && first < kept[0].Log {
-			err = r.deleteIn(ctx, logDirName(dir), func(i uint64) (string, bool) { return logName(first + i), first+i < kept[0].Log })
+		if first := dir * logsPerDir; err == nil && c.sweepable(first, first+logsPerDir-1) {
+			err = r.deleteIn(ctx, logDirName(dir), func(i uint64) (string, bool) { return logName(first + i), c.sweepable(first+i, first+i) })
 		}
 	}
 	return err

@@ -52,6 +52,15 @@ func appendElementID(dst []byte, kind space.Kind, id []byte) (key, long []byte) 
 	return append(append(dst, hashedID), sum[:]...), id
 }
 
+// CompareElementIDs orders the elements of a structure as Snapshot.Elements passes them.
+func CompareElementIDs(kind space.Kind, a, b []byte) int {
+	if max(len(a), len(b)) > maxPlainID {
+		a, _ = appendElementID(nil, kind, a)
+		b, _ = appendElementID(nil, kind, b)
+	}
+	return slices.Compare(a, b)
+}
+
 // decodeElement reads a row, which the element aliases.
 func decodeElement(key, value []byte) (x Element, err error) {
 	if len(key) <= structurePrefix || len(value) < 2 {
