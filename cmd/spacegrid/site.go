@@ -41,6 +41,7 @@ loses the writes that had not reached the storage.`,
 	})
 	c.AddCommand(a.siteStatusCommand(), a.sitePromoteCommand(), a.siteForgetCommand())
 	c.AddCommand(a.siteSwitchCommand(), a.siteResumeCommand(), a.siteRejoinCommand())
+	c.AddCommand(a.siteTailCommand(), a.siteRecoverCommand(), a.siteVerifyCommand())
 	return c
 }
 
