@@ -34,6 +34,9 @@ const plainHeader = `# Spacegrid for kubectl and kustomize: docs/kubernetes.md. 
 // everything turns on each optional part of the chart.
 var everything = []string{"--values", "testdata/everything.yaml"}
 
+// standby makes the release a standby site.
+var standby = []string{"--set", "site.name=west,site.standbyOf=s3://bucket/shop,site.maxLag=30s,backup.to=s3://bucket/shop,certs.existingSecret=c,users.existingSecret=u"}
+
 func TestMain(m *testing.M) {
 	if flag.Parse(); *helm != "" {
 		os.Exit(binarytest.Share(m.Run))
@@ -123,7 +126,7 @@ func TestChartHasTheProgramsVersion(t *testing.T) {
 
 // Helm finds nothing wrong, and the program accepts the configuration file.
 func TestChartPassesTheChecks(t *testing.T) {
-	for _, flags := range [][]string{nil, everything} {
+	for _, flags := range [][]string{nil, everything, standby} {
 		_, err := run(t, *helm, append([]string{"lint", "--strict", "chart"}, flags...)...)
 		must(t, err)
 		file := filepath.Join(t.TempDir(), "spacegrid.yaml")
@@ -185,6 +188,21 @@ func TestValuesReachTheObjects(t *testing.T) {
 	}
 }
 
+// A standby's members follow the repository, and continue its backup under their own name once they are promoted. They are ready
+// meanwhile, so that rolling updates go on.
+func TestAStandbySite(t *testing.T) {
+	o := render(t, standby...)
+	for _, c := range []struct{ object, path, want string }{
+		{"ConfigMap/spacegrid", "data spacegrid.yaml", "site: west\nstandby-of: s3://bucket/shop\n"},
+		{"ConfigMap/spacegrid", "data grid.yaml", "interval: 1s\n    keep: 14d\n    max-lag: 30s\n    site: west\n"},
+		{"StatefulSet/spacegrid", "spec template spec containers 0 readinessProbe httpGet path", "/readyz"},
+	} {
+		if got, _ := o.at(c.object, c.path).(string); !strings.Contains(got, c.want) {
+			t.Errorf("%s: %s is %q, without %q", c.object, c.path, got, c.want)
+		}
+	}
+}
+
 // With workers.rules, the workers' user has exactly those. Without them it keeps the rules of earlier releases.
 func TestRulesOfWorkers(t *testing.T) {
 	for values, want := range map[string]string{
@@ -208,6 +226,8 @@ func TestWrongValuesAreRefused(t *testing.T) {
 		"replica=5": "replica", "replicas=0": "replicas", "storage.size=10": "size", "podPatch.nodeSelector.pool=a": "nodeSelector",
 		"config.after_leave=exit": "config.after-leave is set by the chart", "workers.units={shop}": "set program",
 		"program={shop},workers.units={shop},workers.rules={own:orders}": "lacks run:shop",
+		"site.standbyOf=s3://b": "needs site.name", "site.name=east": "needs backup.to", "config.site=east": "config.site is set by the chart",
+		"site.name=west,site.standbyOf=s3://b,backup.to=s3://b": "needs the primary's authority",
 	} {
 		if _, err := template(t, "--set", values); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", values, err)

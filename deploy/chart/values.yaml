@@ -48,6 +48,14 @@ backup:
   every: 24h
   keep: 14d
 
+# Standby sites follow `backup`, so give every site the same one: docs/standby.md.
+site:
+  name: "" # of this site, such as east. Empty: no standby sites
+  # The URL that new members follow, usually backup.to. Leave it empty when you install the first primary.
+  standbyOf: ""
+  interval: 1s # between uploads of changes, and so about what a failover loses
+  maxLag: "" # such as 30s: a primary that has stored nothing for so long refuses writes. Empty: it goes on
+
 # Read each member's zone from its node's label. This needs a ClusterRole that may get nodes.
 zoneFromNode: true
 

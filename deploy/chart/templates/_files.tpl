@@ -10,8 +10,17 @@ the number of members must not restart them.
 {{- $name := .Release.Name }}
 {{- $own := dict "dir" "/data" "certs" "/etc/spacegrid/certs" "secrets-dir" "/etc/spacegrid/secrets"
   "apply" "/etc/spacegrid/config/grid.yaml" "join" (print $name "-members:7382") "after-leave" "wait" }}
-{{- range concat (keys $own) (splitList " " "name advertise expect zone-from-node app port-base resp http listen gossip insecure") }}
+{{- range concat (keys $own) (splitList " " "name advertise expect zone-from-node app port-base resp http listen gossip insecure site standby-of") }}
   {{- if hasKey $config . }}{{ fail (printf "config.%s is set by the chart: remove it" .) }}{{ end }}
+{{- end }}
+{{- with .Values.site }}
+  {{- if and .standbyOf (not .name) }}{{ fail "site.standbyOf needs site.name, the name of this site" }}{{ end }}
+  {{- if and .name (not $.Values.backup.to) }}{{ fail "site.name needs backup.to, the storage that the sites share" }}{{ end }}
+  {{- if and .standbyOf (not (and (or $.Values.certs.existingSecret $.Values.certs.authoritySecret) $.Values.users.existingSecret)) }}
+    {{- fail "site.standbyOf needs the primary's authority and tokens: copy its Secrets, and set certs.existingSecret and users.existingSecret" }}
+  {{- end }}
+  {{- with .name }}{{ $_ := set $own "site" . }}{{ end }}
+  {{- with .standbyOf }}{{ $_ := set $own "standby-of" . }}{{ end }}
 {{- end }}
 {{- $service := print $name "." .Release.Namespace }}
 {{- $more := get $config "allow-host" | default list }}
@@ -39,6 +48,11 @@ the number of members must not restart them.
 {{- range $user, $list := $rules }}
   {{- $_ := set $own.users $user (dict "rules" $list "token-file" (print "/etc/spacegrid/users/" $user)) }}
 {{- end }}
-{{- if .Values.backup.to }}{{ $_ := set $own "backups" (dict "default" .Values.backup) }}{{ end }}
+{{- $backup := deepCopy .Values.backup }}
+{{- with .Values.site }}
+  {{- if .name }}{{ $backup = merge $backup (dict "site" .name "interval" (.interval | default "1s")) }}{{ end }}
+  {{- if and .name .maxLag }}{{ $_ := set $backup "max-lag" .maxLag }}{{ end }}
+{{- end }}
+{{- if $backup.to }}{{ $_ := set $own "backups" (dict "default" $backup) }}{{ end }}
 {{- mergeOverwrite $own (deepCopy .Values.apply) | toYaml }}
 {{- end }}

@@ -25,6 +25,9 @@ spec:
 {{- end }}
 
 {{- if .Values.scaleHook.enabled -}}
+{{- /* A standby has no cluster that could answer, and any site may be one. So there the Job runs only if the number changes. */}}
+{{- $running := (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec }}
+{{- $unchanged := and (.Values.site).name $running (eq (int $running.replicas) (int .Values.replicas)) -}}
 # Members hand over their data before the StatefulSet stops their pods. If this fails, the upgrade
 # does not begin, and the Job stays for its log.
 apiVersion: batch/v1
@@ -32,7 +35,7 @@ kind: Job
 metadata:
   {{- include "spacegrid.metadata" (list . "-scale") | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook: {{ if not $unchanged }}pre-upgrade,{{ end }}pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
