@@ -56,7 +56,7 @@ HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/spacegrid
 PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof ./... | grep -vE '$(HARNESS)')
 # Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
-UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transactions|chaos/backups|drills|replay|bench)$$
+UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transactions|chaos/backups|chaos/sites|drills|replay|bench)$$
 # In Go 1.26 the timers of a synctest bubble share one context of the detector, which crashes when
 # two threads run them at once (golang/go#78156). So each package gets one processor. That costs
 # little coverage: the detector checks happens-before relations, not timing. Its tests run one at a

@@ -194,7 +194,7 @@ $(BROWSER_TOOLS): $(dir $(BROWSER_TOOLS))package.json
 # The tests of these targets run the command: see internal/proof/binarytest.
 WITH_BINARY := addresses alarms alarms-calm alerts autoscale backups backups-bench connectors-kafka connectors-nats \
 	connectors-postgres connectors-postgres-bench connectors-readers console console-cost console-jobs console-large \
-	console-shots counts deploy fencing handlers-bench limits live provisioner pump-faults queues-bench redis-libraries replay replicated transactions \
+	console-shots counts deploy fencing handlers-bench limits live provisioner pump-faults queues-bench redis-libraries replay replicated sites transactions \
 	write-behind write-behind-bench
 $(WITH_BINARY): bin/spacegrid
 $(WITH_BINARY): export SPACEGRID_LAB_BINARY ?= $(CURDIR)/bin/spacegrid
@@ -212,5 +212,6 @@ include internal/proof/provisioner.mk
 include internal/proof/queries.mk
 include internal/proof/replay.mk
 include internal/proof/scale.mk
+include internal/proof/sites.mk
 include internal/proof/structures.mk
 include internal/proof/transactions.mk

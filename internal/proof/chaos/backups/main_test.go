@@ -5,10 +5,7 @@ package backups
 import (
 	"context"
 	"flag"
-	"fmt"
-	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -46,10 +43,9 @@ var must, await = labtest.Must, labtest.AwaitWithin(patience)
 
 // s3Server is SeaweedFS on loopback, with one bucket.
 type s3Server struct {
-	dir, addr string
-	command   []string
-	process   *process.Process
-	client    *minio.Client
+	addr    string
+	process *process.Process
+	client  *minio.Client
 }
 
 // startS3 starts the server, and sets the credentials for the processes that the test starts.
@@ -60,27 +56,11 @@ func startS3(t testing.TB) *s3Server {
 	t.Setenv("AWS_ACCESS_KEY_ID", accessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
 	t.Setenv("BACKUP_KEY", encryptionKey)
-	s := &s3Server{dir: t.TempDir()}
-	users := filepath.Join(s.dir, "users.json")
-	must(t, os.WriteFile(users, fmt.Appendf(nil,
-		`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, accessKey, secretKey), 0o600))
-	s.command = []string{*weed, "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-dir=" + s.dir, "-s3", "-s3.config=" + users, "-master.telemetry=false", "-s3.port.iceberg=0"}
-	addrs, err := lab.FreePorts(t.Context(), 8)
-	must(t, err)
-	for i, name := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
-		_, port, _ := net.SplitHostPort(addrs[i])
-		s.command = append(s.command, "-"+name+"="+port)
-	}
-	s.addr = addrs[0]
+	s := &s3Server{}
+	s.addr, s.process = labtest.StartSeaweed(t, *weed, secretKey, accessKey)
+	var err error
 	s.client, err = minio.New(s.addr, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), MaxRetries: 1})
 	must(t, err)
-	s.process, err = process.Start("weed", filepath.Join(s.dir, "weed.log"), nil, s.command...)
-	must(t, err)
-	t.Cleanup(func() {
-		if s.process.Kill(); t.Failed() {
-			t.Log(s.process.Tail())
-		}
-	})
 	await(t, "make a bucket", func(ctx context.Context) error { return s.client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}) })
 	await(t, "write an object", func(ctx context.Context) error { return s.put(ctx, "first", "object") })
 	return s
