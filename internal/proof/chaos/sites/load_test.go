@@ -69,8 +69,9 @@ type load struct {
 	eventual *grid.Eventual[item]
 	unsynced []time.Time // when the pending writes began
 
-	mu                   sync.Mutex // guards what follows
-	succeeded, attempted map[string]int
+	mu        sync.Mutex // guards what follows
+	succeeded map[string]int
+	lastError map[string]error
 	// firstSuccess and lastSuccess are the times of acknowledgements.
 	firstSuccess, lastSuccess time.Time
 }
@@ -80,7 +81,7 @@ func (s *stage) startLoad(g *grid.Grid, ledger *ledger, o loadOptions) *load {
 	s.rounds++
 	l := &load{
 		loadOptions: o, stage: s, ledger: ledger, g: g, prefix: fmt.Sprintf("r%d-", s.rounds), spaces: s.openSpaces(g),
-		workers: labtest.NewLoad(s), succeeded: map[string]int{}, attempted: map[string]int{},
+		workers: labtest.NewLoad(s), succeeded: map[string]int{}, lastError: map[string]error{},
 	}
 	l.calls, l.cancel = context.WithCancel(s.Context())
 	s.Cleanup(l.cancel)
@@ -132,18 +133,19 @@ func (s *stage) openSpaces(g *grid.Grid) map[string]*grid.Space[item] {
 func (l *load) work(name string, step func(context.Context) error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.succeeded[name], l.attempted[name] = 0, 0
+	l.succeeded[name] = 0
 	l.workers.Repeat(stepPause, func(int) error {
 		ctx, cancel := context.WithTimeout(l.calls, stepTime)
 		defer cancel()
 		err := step(ctx)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.attempted[name]++; err == nil {
+		if err == nil {
 			l.succeeded[name]++
 		}
+		l.lastError[name] = err
 		for _, passing := range []error{nil, errNoEffect, grid.ErrUnavailable, grid.ErrIndeterminate, grid.ErrOverloaded, context.DeadlineExceeded, context.Canceled} {
-			if errors.Is(err, passing) {
+			if errors.Is(err, passing) && !strings.Contains(fmt.Sprint(err), "dial again") {
 				return nil
 			}
 		}
@@ -358,8 +360,8 @@ func (l *load) sync(ctx context.Context) error {
 	return nil
 }
 
-// awaitSteps waits until each worker's count has risen by some steps.
-func (l *load) awaitSteps(counts map[string]int, steps int) {
+// awaitProgress waits until every worker has succeeded several times more.
+func (l *load) awaitProgress() {
 	l.stage.Helper()
 	goals := map[string]int{}
 	await(l.stage, "the load goes on", func(context.Context) (err error) {
@@ -368,22 +370,16 @@ func (l *load) awaitSteps(counts map[string]int, steps int) {
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		for name, n := range counts {
+		for name, n := range l.succeeded {
 			if goals[name] == 0 {
-				goals[name] = n + steps
+				goals[name] = n + removalLag/2
 			}
 			if n < goals[name] {
-				err = errors.Join(err, fmt.Errorf("%s lacks %d steps", name, goals[name]-n))
+				err = errors.Join(err, fmt.Errorf("%s lacks %d steps", name, goals[name]-n), l.lastError[name])
 			}
 		}
 		return err
 	})
-}
-
-// awaitProgress waits until every worker has succeeded several times more.
-func (l *load) awaitProgress() {
-	l.stage.Helper()
-	l.awaitSteps(l.succeeded, removalLag/2)
 }
 
 // stop lets the calls in flight finish, and commits the pending writes.

@@ -53,6 +53,7 @@ type stage struct {
 	testing.TB
 	storage          *storage
 	dir              string // has the certificates, the token and the secrets of sinks
+	artifacts        string
 	login            grid.Login
 	web              http.Client
 	primary, standby *site
@@ -74,7 +75,7 @@ func newStage(t testing.TB, storage *storage) *stage {
 }
 
 func openStage(t testing.TB, storage *storage, standbyMembers int, flags ...string) *stage {
-	s := &stage{TB: t, storage: storage, dir: t.TempDir()}
+	s := &stage{TB: t, storage: storage, dir: t.TempDir(), artifacts: t.ArtifactDir()}
 	_, err := labtest.Run(t.Context(), binarytest.Path(t), "cert", "new", s.path("certs"))
 	must(t, errors.Join(err, os.Mkdir(s.path("secrets"), 0o700)))
 	s.login.CAFile = s.path("certs/ca.crt")
@@ -90,10 +91,22 @@ func openStage(t testing.TB, storage *storage, standbyMembers int, flags ...stri
 func (s *stage) path(name string) string { return filepath.Join(s.dir, name) }
 
 func (s *stage) openSite(name string, members int, flags ...string) *site {
-	return &site{name: name, Lab: labtest.Open(s, lab.Config{
+	x := &site{name: name, Lab: labtest.Open(s, lab.Config{
 		Members: members, DiskBytes: -1, Doors: true, Env: environment(name),
-		Flags: slices.Concat(flags, []string{"--site", name, "--certs", s.path("certs"), "--secrets-dir", s.path("secrets"), "--backup-dir", s.storage.dir}),
+		Flags: slices.Concat(flags, []string{"--site", name, "--certs", s.path("certs"), "--secrets-dir", s.path("secrets"), "--backup-dir", s.storage.dir, "--audit", s.path("audit")}),
 	})}
+	s.Cleanup(func() { s.keepLogs(x) })
+	return x
+}
+
+// keepLogs copies the whole logs of a site's members into the test's artifacts, which go test -artifacts keeps.
+func (s *stage) keepLogs(x *site) {
+	for _, m := range x.All() {
+		if p := m.Process(); p != nil {
+			text, err := os.ReadFile(p.Log())
+			must(s, errors.Join(err, os.WriteFile(filepath.Join(s.artifacts, x.name+"-"+m.Name()+".log"), text, 0o600)))
+		}
+	}
 }
 
 // startPrimary forms the grid, and dials the client.

@@ -30,7 +30,10 @@ func (s *stage) switchUnderLoad(count int, k *topic) {
 		s.mustRun(s.primary, "user", "add", added, "read:default")
 		s.mustRun(s.primary, "user", "remove", gone)
 		began := time.Now()
-		s.mustRun(s.primary, "site", "switch", s.standby.name)
+		if _, err := s.run(s.primary, "site", "switch", s.standby.name); err != nil {
+			pumps, _ := s.run(s.primary, "pump", "status") // it only helps to explain the failure
+			s.Fatalf("%v\n%s", err, pumps)
+		}
 		s.changeRoles()
 		s.Logf("switch %d: %s serves after %s", i+1, s.primary.name, time.Since(began).Round(time.Millisecond))
 		if s.hasUser(gone) || !s.hasUser(added) {
