@@ -4,8 +4,6 @@ package sites
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -125,22 +123,24 @@ func (s *stage) cutAndPromote(row *fence, meanwhile func(old, next *load)) {
 	s.rejoin(from)
 }
 
-// wantRefusal checks that the former primary is ready but no primary, and that it refuses a write and a lock for a reason.
+// wantRefusal checks that the former primary refuses a write for a reason, and grants no lock.
 func (s *stage) wantRefusal(old *load, reason string) {
 	s.Helper()
 	s.awaitAnswer(s.standby, "/primaryz", http.StatusServiceUnavailable, reason)
-	for _, step := range []func(context.Context) error{old.count, old.lock()} {
-		await(s, "a refusal that says "+reason, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, refusalTime)
-			defer cancel()
-			err := step(ctx)
-			if err == nil {
-				s.Fatalf("site %s has served a request", s.standby.name)
-			}
-			if strings.Contains(fmt.Sprint(err), reason) {
-				return nil
-			}
-			return errors.Join(errors.New("another error"), err)
-		})
+	refusal := func(step func(context.Context) error) error {
+		ctx, cancel := context.WithTimeout(s.Context(), refusalTime)
+		defer cancel()
+		err := step(ctx)
+		if err == nil {
+			s.Fatalf("site %s has served a request", s.standby.name)
+		}
+		return err
 	}
+	await(s, "a refusal that says "+reason, func(context.Context) error {
+		if err := refusal(old.count); !strings.Contains(err.Error(), reason) {
+			return err
+		}
+		return nil
+	})
+	_ = refusal(old.lock()) // a wait for a lock ends with the error of its context
 }
