@@ -33,7 +33,11 @@ func TestSitesOnADirectory(t *testing.T) {
 	s := newStage(t, newDirectory(t))
 	s.addTable()
 	s.switchUnderLoad(1, nil)
-	if lost := s.failOver(quiet, false); lost == 0 {
-		t.Error("the failover has lost no write, so nothing was recovered")
+	const tries = 3 // a kill right after a mark leaves no tail
+	for range tries {
+		if s.failOver(quiet, false) > 0 {
+			return
+		}
 	}
+	t.Error("no failover has lost a write, so nothing was recovered")
 }
