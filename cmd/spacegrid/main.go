@@ -76,6 +76,8 @@ Try it:
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.recoverCommand())
+	root.AddCommand(a.deleteCommand())
 	cli.ExplainArgs(root)
+	groupCommands(root)
 	return root
 }

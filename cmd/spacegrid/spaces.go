@@ -73,9 +73,9 @@ func (a *app) spacesCommand() *cobra.Command {
 }
 
 func (a *app) spaceCommand() *cobra.Command {
-	c := &cobra.Command{Use: "space", Short: "Create, describe, alter or drop a space", Args: cobra.NoArgs,
+	c := &cobra.Command{Use: "space", Short: "Create, describe, alter, clear or drop a space", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	c.AddCommand(a.spaceCreateCommand(), a.spaceDescribeCommand(), a.spaceAlterCommand(), a.spaceDropCommand())
+	c.AddCommand(a.spaceCreateCommand(), a.spaceDescribeCommand(), a.spaceAlterCommand(), a.spaceClearCommand(), a.spaceDropCommand())
 	return c
 }
 

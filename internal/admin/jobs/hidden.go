@@ -77,3 +77,9 @@ func (q *Queue) AddDueTimes(ctx context.Context, jobs []Hidden) error {
 	}
 	return nil
 }
+
+// MayHide reports whether a space can have running or waiting jobs that this package manages. Entries of eventual
+// spaces and of those with an archive cannot be claimed.
+func MayHide(g *grid.Grid, def *space.Definition) bool {
+	return Supported(g) && def.Mode != space.Eventual && !def.Archives()
+}

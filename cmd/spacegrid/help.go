@@ -1,0 +1,41 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// helpGroup is a task, and the names of its commands.
+type helpGroup struct{ title, commands string }
+
+// helpGroups are the sections of spacegrid --help. Every command is named in one of them, which a test checks.
+var helpGroups = []helpGroup{
+	{"Start", "dev demo"},
+	{"Read and write entries", "write read change delete take query aggregate explain watch import export"},
+	{"Define spaces", "spaces space apply collisions"},
+	{"Run applications", "call unit jobs"},
+	{"Use queues, locks and channels", "claim ack nack extend lock leader allow publish subscribe"},
+	{"Connect databases and brokers", "reader sink pump writer"},
+	{"Run a cluster", "serve config members member scale upgrade"},
+	{"Monitor", "status doctor top events"},
+	{"Back up and recover", "backup store recover"},
+	{"Secure", "user token join-token cert"},
+	{"Measure and test", "bench trial chaos"},
+	{"About this program", "version help"},
+}
+
+// groupCommands puts the commands of root into helpGroups. cobra lists the commands of a group by name.
+func groupCommands(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	for _, group := range helpGroups {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
+		names := strings.Fields(group.commands)
+		for _, c := range root.Commands() {
+			if slices.Contains(names, c.Name()) {
+				c.GroupID = group.title
+			}
+		}
+	}
+}
