@@ -48,7 +48,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 		err = u.register(g)
 	}
 	if err == nil {
-		if u.mu.hosted, err = u.host(g, unhealthy); err != nil && handles {
+		if u.mu.hosted, err = u.host(g, handles, unhealthy); err != nil && handles {
 			u.unregister(g)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -19,6 +20,7 @@ import (
 func Handle[Request, Response any](u *Unit, name string, serve func(context.Context, *grid.Txn, Request) (Response, error)) {
 	u.add("handler", name, func() {
 		u.handlers[name] = namedHandler[Request, Response]{typedHandler[Request, Response]{u, u.config.Timeout, serve, false}}
+		u.signatures = append(u.signatures, signatureOf[Request, Response](name, catalog.Method))
 		u.mu.untimed = u.config.Timeout == 0
 	})
 }
@@ -56,8 +58,8 @@ func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn
 	}
 	defer h.unit.mu.running.Done()
 	var request Request
-	if err := grid.Unmarshal(body, &request); err != nil {
-		return nil, Refuse("malformed request: %v", err)
+	if err := h.unit.decode(body, &request); err != nil {
+		return nil, err
 	}
 	response, err := h.serve(ctx, tx, request)
 	if err != nil {

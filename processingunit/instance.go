@@ -116,7 +116,7 @@ func (u *Unit) checkReady(ctx context.Context) error {
 }
 
 // host hands the unit to the dispatcher of g, and starts its readiness checks. The caller holds u.mu.
-func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
+func (u *Unit) host(g *grid.Grid, handles bool, unhealthy error) (*dispatch.Hosted, error) {
 	host, c, parts, views := g.Host(), &u.config, &u.instance, slices.Clone(u.mu.views)
 	spec := dispatch.Spec{
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
@@ -128,6 +128,7 @@ func (u *Unit) host(g *grid.Grid, unhealthy error) (*dispatch.Hosted, error) {
 		Functions: func() []dispatch.Function { return host.Functions(u.name) },
 		Logger:    cmp.Or(c.Logger, host.Logger(), slog.New(slog.DiscardHandler)),
 	}
+	spec.Handlers, spec.Keys = u.describe(handles)
 	for _, s := range parts.services {
 		task := host.Task(u.name, hosting.Service, s.name, c.Logger)
 		spec.Services[s.name] = dispatch.Service{

@@ -21,6 +21,9 @@ import (
 //		Show  string `grid:"show,routing"`
 //		Buyer string `grid:"buyer"`
 //	}
+//
+// Callers in other languages may leave the key out, and the member then takes it from that field. The HTTP port
+// describes both types in /openapi.json.
 type Method[Request, Response any] struct {
 	Unit, Name string
 }
@@ -62,7 +65,10 @@ func (m Method[Request, Response]) handle(u *Unit, serve func(context.Context, *
 		}
 		return serve(context.WithValue(ctx, inHandler{}, true), tx.Tx, r)
 	}, across}
-	u.add("handler", m.Name, func() { u.handlers[m.Name] = h })
+	u.add("handler", m.Name, func() {
+		u.handlers[m.Name] = h
+		u.signatures = append(u.signatures, methodSignature[Request, Response](u, m.Name))
+	})
 }
 
 // Call sends a request and returns the response. It blocks until the outcome is known or ctx ends

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
@@ -46,7 +47,10 @@ func (s Scatter[Request, Result]) Handle(u *Unit, part func(ctx context.Context,
 		hosting.RunOf(ctx).Scatter = true
 		return part(context.WithValue(ctx, inHandler{}, true), tx.Tx, r)
 	}}
-	u.add("handler", s.Name, func() { u.handlers[s.Name] = scatterHandler[Request, Result]{h, s.Writes, reduce} })
+	u.add("handler", s.Name, func() {
+		u.handlers[s.Name] = scatterHandler[Request, Result]{h, s.Writes, reduce}
+		u.signatures = append(u.signatures, signatureOf[Request, Result](s.Name, catalog.Scatter))
+	})
 }
 
 // Call runs the scatter and returns the reduced result of all partitions, each counted once. It blocks

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -36,8 +37,8 @@ func (s Service[Request, Response]) Handle(u *Unit, serve func(ctx context.Conte
 	}
 	code := func(ctx context.Context, body []byte) ([]byte, error) {
 		var request Request
-		if err := grid.Unmarshal(body, &request); err != nil {
-			return nil, Refuse("malformed request: %v", err)
+		if err := u.decode(body, &request); err != nil {
+			return nil, err
 		}
 		response, err := serve(ctx, request)
 		if err != nil {
@@ -48,7 +49,10 @@ func (s Service[Request, Response]) Handle(u *Unit, serve func(ctx context.Conte
 		}
 		return body, nil
 	}
-	u.add("handler", s.Name, func() { u.instance.services = append(u.instance.services, service{s.Name, s.Idempotent, code}) })
+	u.add("handler", s.Name, func() {
+		u.instance.services = append(u.instance.services, service{s.Name, s.Idempotent, code})
+		u.signatures = append(u.signatures, signatureOf[Request, Response](s.Name, catalog.Service))
+	})
 }
 
 // Call sends a request to a member, which passes it to the instance with the least load. It blocks until

@@ -64,6 +64,10 @@ type Config struct {
 	// bypasses its transaction. That always applies to a [Method]. For handlers added by [Handle], the
 	// default is to execute the write and log a warning once.
 	RefuseOutsideWrites bool
+	// RefuseUnknownFields refuses a request that has a field which its Go type lacks, at any depth, and names the
+	// nearest one. The handler is not run. By default such a field is ignored, so that callers may be updated before
+	// the unit.
+	RefuseUnknownFields bool
 	// Version is the application's own version. It is shown in the list of instances.
 	Version string
 }
@@ -95,6 +99,8 @@ type Unit struct {
 	setups   []func(context.Context, *grid.Grid) error
 	workers  []func(*workerPool)
 	instance instanceParts
+	// signatures are the types of the handlers and services.
+	signatures []signature
 
 	mu struct {
 		sync.Mutex

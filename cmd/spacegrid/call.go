@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/unitcall"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
@@ -19,11 +20,14 @@ func (a *app) callCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "call UNIT HANDLER [KEY] JSON",
 		Short: "Call a handler of a processing unit and print its response",
-		Long: `Call a handler of a processing unit, and print the response as JSON. A method takes a
-key, and runs on the member that holds it. A service takes none, and runs on any
-instance. A scatter takes none either, and runs in every partition. The exit status is 5
-if the handler rejects the call, and 3 if the handler is unknown.`,
-		Example: `  spacegrid call tickets sell A1 '{"id":"A1","buyer":"ann"}' --id order-17
+		Long: `Call a handler of a processing unit, and print the response as JSON. A method runs on the
+member that holds its key. KEY may be left out if the request has it, in the field that
+its Go type tags as routing or key. A service takes no key, and runs on any instance. A
+scatter takes none either, and runs in every partition.
+
+The exit status is 5 if the handler rejects the call, and 3 if the handler is unknown.
+/openapi.json on a member's HTTP port lists the handlers with their types.`,
+		Example: `  spacegrid call tickets sell '{"id":"A1","buyer":"ann"}' --id order-17
   spacegrid call shop quote '{"item":"tea"}'`,
 		Args: cobra.RangeArgs(3, 4),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -39,13 +43,16 @@ if the handler rejects the call, and 3 if the handler is unknown.`,
 				return cli.Usagef("--each is for a scatter, which takes no key")
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				call := &unitcall.Call{Unit: args[0], Handler: args[1], Key: key, Request: request}
 				if each {
-					return a.showParts(ctx, g, id, args[0], args[1], request)
+					return a.showParts(ctx, g, id, call)
 				}
-				if c.Flags().Changed("id") {
-					return a.showResponse(g.CallOnce(ctx, id, args[0], args[1], key, request))
-				}
-				return a.showResponse(g.Call(ctx, args[0], args[1], key, request))
+				return a.showResponse(call.Do(ctx, g, func(key []byte) ([]byte, error) {
+					if c.Flags().Changed("id") {
+						return g.CallOnce(ctx, id, call.Unit, call.Handler, key, request)
+					}
+					return g.Call(ctx, call.Unit, call.Handler, key, request)
+				}))
 			})
 		},
 	}
@@ -55,9 +62,9 @@ if the handler rejects the call, and 3 if the handler is unknown.`,
 }
 
 // showParts prints the results of a scatter as they arrive.
-func (a *app) showParts(ctx context.Context, g *grid.Grid, id, unit, name string, request []byte) error {
+func (a *app) showParts(ctx context.Context, g *grid.Grid, id string, call *unitcall.Call) error {
 	var shown error
-	err := g.ScatterEach(ctx, id, unit, name, request, func(partition int, response []byte) bool {
+	err := g.ScatterEach(ctx, id, call.Unit, call.Handler, call.Request, func(partition int, response []byte) bool {
 		var line []byte
 		if line, shown = scatter.JSONLine(partition, response); shown == nil {
 			_, shown = a.Out.Write(line)
@@ -65,7 +72,7 @@ func (a *app) showParts(ctx context.Context, g *grid.Grid, id, unit, name string
 		return shown == nil
 	})
 	if err != nil {
-		return a.showResponse(nil, err)
+		return a.showResponse(nil, call.Explain(ctx, g, err))
 	}
 	return shown
 }

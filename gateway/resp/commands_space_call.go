@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/unitcall"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
-// spaceCall calls a handler of a processing unit. An empty key calls a service. The request and the
-// response are JSON text. In a REFUSED error, the second word is the handler's error code, or a hyphen if it has none.
+// spaceCall calls a handler of a processing unit. An empty key calls a service, a scatter, or a method
+// whose request has the key. The request and the response are JSON text.
+// In a REFUSED error, the second word is the handler's error code, or a hyphen if it has none.
 func spaceCall(cs *connState, c Command) {
 	once := len(c.Args) == 7 && bytes.EqualFold(c.Args[5], []byte("ID"))
 	if len(c.Args) != 5 && !once {
@@ -26,12 +28,13 @@ func spaceCall(cs *connState, c Command) {
 	}
 	// Clone the key, because an abandoned handler may still use it after the command has returned.
 	unit, handler, key := string(c.Args[1]), string(c.Args[2]), bytes.Clone(c.Args[3])
-	var response []byte
-	if once {
-		response, err = cs.commands.grid.CallOnce(cs.ctx, string(c.Args[6]), unit, handler, key, request)
-	} else {
-		response, err = cs.commands.grid.Call(cs.ctx, unit, handler, key, request)
-	}
+	call := unitcall.Call{Unit: unit, Handler: handler, Key: key, Request: request}
+	response, err := call.Do(cs.ctx, cs.commands.grid, func(key []byte) ([]byte, error) {
+		if once {
+			return cs.commands.grid.CallOnce(cs.ctx, string(c.Args[6]), unit, handler, key, request)
+		}
+		return cs.commands.grid.Call(cs.ctx, unit, handler, key, request)
+	})
 	text := []byte("null")
 	if len(response) > 0 {
 		if text, err = msgp.AppendJSON(nil, response); err != nil {
@@ -55,6 +58,8 @@ func spaceCall(cs *connState, c Command) {
 		cs.error("INTERRUPTED " + err.Error())
 	case refused:
 		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
+	case errors.As(err, new(*unitcall.UnknownError)):
+		cs.error("NOHANDLER " + err.Error())
 	case errors.Is(err, grid.ErrUnknownHandler) && len(key) == 0:
 		cs.error("NOHANDLER No instance has such a service. A call of a method needs a key.")
 	case errors.Is(err, grid.ErrUnknownHandler):

@@ -60,7 +60,7 @@ var (
 	codeOverloaded    = Code{"E4006", "OVERLOADED", http.StatusServiceUnavailable, true, "The member gets more requests than it can answer in time. This one had no effect.", "Repeat it after the time in Retry-After."}
 	codeOverQuota     = Code{"E4007", "OVER_QUOTA", http.StatusTooManyRequests, true, "The client sends more than its quota allows. The request had no effect.", "Slow down, and repeat it after the time in Retry-After."}
 	codeProfiling     = Code{"E4020", "PROFILING", http.StatusConflict, true, "Another profile is being sampled in this process. None was taken.", "Try again when it has ended."}
-	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "Deploy the unit on every member."}
+	codeNoHandler     = Code{"E5001", "UNKNOWN_HANDLER", http.StatusNotFound, false, "No unit has such a handler.", "GET /openapi.json lists the handlers. A method must be deployed on every member."}
 	codeRefused       = Code{"E5002", "REFUSED", http.StatusUnprocessableEntity, false, "The handler refused the request. A method then has no effect; a service keeps what it did before.", ""}
 	codeInterrupted   = Code{"E5003", "INTERRUPTED", http.StatusServiceUnavailable, true, "A transient error has ended a service that is not idempotent. It keeps what it did before.", "Repeat it after a pause, if that may be done twice."}
 )

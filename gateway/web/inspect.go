@@ -1,20 +1,10 @@
 package web
 
 import (
-	_ "embed" // the OpenAPI document
 	"net/http"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
-
-// openapiDocument describes every route of this package.
-//
-//go:embed openapi.json
-var openapiDocument []byte
-
-func (s *Server) openapi(w http.ResponseWriter, _ *http.Request) error {
-	return writeBody(w, http.StatusOK, typeJSON, openapiDocument)
-}
 
 // inspect returns a handler that passes on what this member says of itself.
 func inspect(what string) func(*Server, http.ResponseWriter, *http.Request) error {

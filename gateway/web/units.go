@@ -3,7 +3,6 @@ package web
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/unitcall"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
@@ -28,7 +28,7 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &in); err != nil {
 		return err
 	}
-	var key []byte // a service has none
+	var key []byte // a service has none, and a method may have it in its request
 	if len(in.Key) > 0 {
 		k, err := msgp.FromJSON(nil, in.Key)
 		if err != nil {
@@ -45,13 +45,13 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	call := unitcall.Call{Unit: r.PathValue("unit"), Handler: r.PathValue("handler"), Key: key, Request: request}
 	if each, _ := strconv.ParseBool(r.URL.Query().Get("each")); each {
-		return s.scatterEach(w, r, key, request)
+		return call.Explain(r.Context(), s.grid, s.scatterEach(w, r, key, request))
 	}
-	response, err := s.call(r, key, request)
+	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) { return s.call(r, key, request) })
 	if len(in.Key) == 0 && errors.Is(err, grid.ErrUnknownHandler) { // 400, as for a method without its key
-		return invalid(fmt.Sprintf("the call has no key, and unit %q has no service or scatter %q", r.PathValue("unit"), r.PathValue("handler")),
-			"check the names; a method needs a key, which selects its partition")
+		return invalid(detail(err), "GET /openapi.json lists the handlers")
 	} else if err != nil {
 		return err
 	}

@@ -5,13 +5,14 @@ import (
 	"math"
 	"reflect"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/spelling"
 )
 
 // plainText matches what needs no quotes, in a flow list too, unless it is a word for null.
@@ -74,25 +75,5 @@ func Equal(a, b string) bool {
 
 // Nearest returns the name with the smallest edit distance to word.
 func Nearest(word string, names []string) string {
-	word = strings.ToLower(word)
-	return slices.MinFunc(names, func(a, b string) int { return editDistance(word, a) - editDistance(word, b) })
-}
-
-// editDistance returns the Levenshtein distance, keeping one row of the table.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0]++
-		for j := range len(b) {
-			if a[i] != b[j] {
-				diagonal++
-			}
-			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
+	return spelling.Nearest(word, names)
 }

@@ -60,3 +60,17 @@ func routingField(t reflect.Type, key func(any) ([]byte, error)) (int, error) {
 	}
 	return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no field to be routed by", t), Hint: "use a struct, and tag one field with `grid:\"name,routing\"`"}
 }
+
+// RoutingName returns the stored name of the field that [RoutingKey] uses for requests of a type, or "" if there is none.
+func RoutingName(t reflect.Type, key func(any) ([]byte, error)) string {
+	i, err := routingField(t, key)
+	if err != nil {
+		return ""
+	}
+	for _, f := range For(t).listed {
+		if len(f.index) == 1 && f.index[0] == i {
+			return f.name
+		}
+	}
+	return ""
+}

@@ -122,7 +122,7 @@ func TestServicesAndLoadAtThePorts(t *testing.T) {
 	await(t, func() bool { return strings.Contains(load(), `"instances":2`) })
 
 	has(fetch("POST", a[1], "/v1/units/shop/load", `{"request":"hi"}`), `200 {"response":"hi w k"}`)
-	has(fetch("POST", a[1], "/v1/units/shop/typo", `{}`), "400", "has no service or scatter")
+	has(fetch("POST", a[1], "/v1/units/shop/typo", `{}`), "400", `has no handler \"typo\"; choose from load`)
 	client := redis.NewClient(&redis.Options{Addr: a[0], ReadTimeout: -1})
 	defer client.Close()
 	has(client.Do(ctx, "SPACE.CALL", "shop", "load", "", `"hi"`, "ID", "7"), `"hi w 7"`)

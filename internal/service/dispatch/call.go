@@ -47,6 +47,11 @@ const (
 	kindStopHere kind = 8
 	// kindTraced precedes a kindCall or a kindForward: see trace.go.
 	kindTraced kind = 9
+	// From a client to a member: see handlers.go. Older members answer these three as unknown.
+	kindHandlers kind = 10
+	kindKey      kind = 11
+	// kindHandlersHere goes from a member to another member or to its worker.
+	kindHandlersHere kind = 12
 )
 
 // Status says what became of a request. The numbers are part of the protocol.

@@ -89,6 +89,7 @@ type Dispatcher struct {
 	idPrefix string
 	ids      atomic.Uint64
 	members  memberPicker // of a client
+	advising atomic.Int32 // the unknown names that are being looked up
 
 	ctx     context.Context // ends with Abort
 	cancel  context.CancelFunc

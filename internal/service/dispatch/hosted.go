@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
@@ -35,6 +36,10 @@ type Spec struct {
 	Totals func() Totals
 	// Functions returns the recent runs of each of the unit's functions. It may be nil, and does not block.
 	Functions func() []Function
+	// Handlers describes the methods, services and scatters that this process runs. It may be nil, and does not block.
+	Handlers func() []catalog.Handler
+	// Keys has a function for each method, which returns the key of a request. An error refuses the request.
+	Keys map[string]func(request []byte) ([]byte, error)
 	// Stopped is called once, after the unit's last call. It may be nil.
 	Stopped func()
 	Logger  *slog.Logger

@@ -127,13 +127,7 @@ type memberReport struct {
 // Loads returns the load of all units. It fails as unavailable unless most members answer, because a sum
 // that is too low would stop instances. In a secured grid it takes the right to monitor.
 func (d *Dispatcher) Loads(ctx context.Context) (all Loads, err error) {
-	b, err := d.request(ctx, d.gatherLoads, func(ctx context.Context) Reply {
-		r := d.askAny(ctx, true, func() []byte { return []byte{kindLoads} })
-		if r.Status == Indeterminate || r.Status == statusLost {
-			r.Status = Unavailable // a read has no effect
-		}
-		return r
-	})
+	b, err := d.request(ctx, d.gatherLoads, func(ctx context.Context) Reply { return d.askToRead(ctx, []byte{kindLoads}) })
 	if err != nil {
 		return all, err
 	}

@@ -35,7 +35,7 @@ func (d *Dispatcher) admit(ctx context.Context, c *call) Reply {
 	if u == nil {
 		method, expected := d.cfg.Self.Lookup(c.unit, service)
 		if method {
-			return failure(statusInvalid, "the call has no key, but %s of unit %s is a method: the key selects its partition", service, c.unit)
+			return failure(statusInvalid, "the call has no key, but %s of unit %s is a method: pass the key that selects its partition, or set its field in the request", service, c.unit)
 		}
 		d.awaitPeers(ctx)
 		switch u = d.knownUnit(c); {

@@ -27,7 +27,7 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 		return failure(statusInvalid, "the request is empty")
 	}
 	k, body := request[0], request[1:]
-	if k >= kindForward && who != nil {
+	if k >= kindForward && k != kindHandlers && k != kindKey && who != nil {
 		return replyOf(who.Check(access.Need{For: "request of a member"}))
 	}
 	switch {
@@ -37,7 +37,13 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 		return answerJSON(body, func(q pollRequest) Reply { return replyJSON(d.answerPoll(ctx, q, s)) })
 	case k == kindStopHere && s != nil:
 		return d.stopSelf()
+	case k == kindHandlersHere:
+		return replyJSON(d.handlersHere(ctx))
 	case s != nil:
+	case k == kindHandlers:
+		return d.gatherHandlers(ctx)
+	case k == kindKey:
+		return answerJSON(body, func(q keyRequest) Reply { return d.answerKey(ctx, q) })
 	case k == kindCensus:
 		return answerJSON(body, func(units []string) Reply { return d.census(who, units) })
 	case k == kindLoads:
