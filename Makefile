@@ -32,7 +32,8 @@ bin/spacegrid: ## build the command
 	$(ROOMY) $(GO) build -o $@ ./cmd/spacegrid
 
 install: ## put spacegrid into GOBIN
-	$(GO) install ./cmd/spacegrid
+	@# spacegrid new finds the source through cloneDir.
+	$(GO) install -ldflags "-s -X 'main.cloneDir=$(CURDIR)'" ./cmd/spacegrid
 
 # The tests that start the command share one link of it.
 test proof race race-smoke: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegrid

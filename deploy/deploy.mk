@@ -12,9 +12,10 @@ KUBE_TOOLS ?= bin/kubernetes
 CONDA      := micromamba create --yes --quiet --override-channels --channel conda-forge --prefix
 HELM_CONDA := kubernetes-helm=4.2
 BINARIES    = $(ARCHES:%=bin/linux-%/spacegrid)
+SOURCE      = spacegrid-$(VERSION)-source.tar.gz
 PLATFORMS   = $(join $(ARCHES:%=%=),$(BINARIES))
 
-.PHONY: image image-push dist dist-check chart chart-update kubernetes FORCE
+.PHONY: image image-push archives dist dist-check chart chart-update kubernetes FORCE
 
 image: bin/image $(BINARIES) ## write the container image to bin/dist; ARCHES="amd64 arm64" for both
 	mkdir -p bin/dist && bin/image -tag $(IMAGE):$(VERSION) -out bin/dist $(PLATFORMS)
@@ -23,14 +24,23 @@ image-push: bin/image $(BINARIES) ## push the image to your registry: IMAGE=HOST
 	@[ $(IMAGE) != spacegrid ] || { echo "name the repository: make image-push IMAGE=HOST/PATH"; exit 2; }
 	bin/image -tag $(IMAGE):$(VERSION) -push $(PLATFORMS)
 
-dist: bin/nfpm image ## write the image, archives, .deb, .rpm and checksums to bin/dist
+dist: bin/nfpm image archives ## write the image, archives, .deb, .rpm and checksums to bin/dist
 	set -e; for arch in $(ARCHES); do \
-		tar -czf bin/dist/spacegrid-$(VERSION)-linux-$$arch.tar.gz LICENSE -C bin/linux-$$arch spacegrid -C ../../deploy/linux spacegrid.service spacegrid.yaml; \
 		for format in deb rpm; do \
 			ARCH=$$arch VERSION=$(VERSION) bin/nfpm package --config deploy/linux/nfpm.yaml --packager $$format --target bin/dist; \
 		done; \
 	done
 	cd bin/dist && $(or $(shell command -v sha256sum 2>/dev/null),shasum -a 256) spacegrid* >SHA256SUMS
+
+archives: $(BINARIES) bin/$(SOURCE)
+	set -e; mkdir -p bin/dist; for arch in $(ARCHES); do \
+		tar -czf bin/dist/spacegrid-$(VERSION)-linux-$$arch.tar.gz LICENSE -C bin $(SOURCE) -C linux-$$arch spacegrid -C ../../deploy/linux spacegrid.service spacegrid.yaml; \
+	done
+
+# What an application can import, for spacegrid new.
+bin/$(SOURCE): FORCE
+	mkdir -p bin && tar -czf $@ --exclude='*_test.go' --exclude=testdata --exclude=node_modules --exclude=internal/proof \
+		LICENSE go.mod go.sum datapump gateway grid internal member processingunit reader telemetry writer
 
 dist-check: dist ## test the image's builder, and install, run and purge the packages in a namespace (needs root)
 	cd tools/dist && $(GO) test ./...

@@ -14,11 +14,21 @@ import (
 
 func (a *app) devCommand() *cobra.Command {
 	p := serve.Process{Out: a.Err}
+	var application applicationFlags
 	c := &cobra.Command{
-		Use:   "dev",
-		Short: "Run one in-memory member with all ports on loopback",
-		Args:  cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
+		Use:   "dev [DIR] [-- ARG...]",
+		Short: "Run one member on loopback, or an application that is rebuilt when it changes",
+		Long:  devHelp,
+		Example: `  spacegrid dev
+  spacegrid dev shop
+  spacegrid dev shop --postgres postgres://localhost/shop`,
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkDevArgs(c, args); err != nil {
+				return err
+			}
+			if len(args) > 0 {
+				return a.runApplication(c, &application, args[0], args[1:])
+			}
 			p.Config.Expect = 1
 			if p.DrainDelay == nil {
 				p.DrainDelay = new(time.Duration) // there is no other member to turn to
@@ -48,6 +58,7 @@ func (a *app) devCommand() *cobra.Command {
 		},
 	}
 	p.Register(c)
+	application.register(c)
 	if err := c.Flags().Set("log-level", "warn"); err != nil {
 		panic(err)
 	}

@@ -12,7 +12,7 @@ type helpGroup struct{ title, commands string }
 
 // helpGroups are the sections of spacegrid --help. Every command is named in one of them, which a test checks.
 var helpGroups = []helpGroup{
-	{"Start", "dev demo"},
+	{"Start", "new dev demo"},
 	{"Read and write entries", "write read change delete take query aggregate explain watch import export"},
 	{"Define spaces", "spaces space apply collisions"},
 	{"Run applications", "call unit jobs"},

@@ -52,6 +52,8 @@ func (a *app) root() *cobra.Command {
 every committed change, in order, to a store.
 
 Try it:
+  spacegrid new shop                 write a small application
+  spacegrid dev shop                 run it, and rebuild it on every change
   spacegrid demo                     run a ticket sale on three processes and kill one
   spacegrid dev                      run one in-memory member on loopback
   redis-cli -p 7379 set a 1          write with any Redis client
@@ -76,7 +78,7 @@ Try it:
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.recoverCommand())
-	root.AddCommand(a.deleteCommand())
+	root.AddCommand(a.newCommand(), a.deleteCommand())
 	cli.ExplainArgs(root)
 	groupCommands(root)
 	return root

@@ -12,6 +12,7 @@ contents:
   - {src: "bin/linux-${ARCH}/spacegrid", dst: /usr/bin/spacegrid, expand: true}
   - {src: deploy/linux/spacegrid.service, dst: /usr/lib/systemd/system/spacegrid.service}
   - {src: deploy/linux/spacegrid.yaml, dst: /etc/spacegrid/spacegrid.yaml, type: config|noreplace}
+  - {src: "bin/spacegrid-${VERSION}-source.tar.gz", dst: "/usr/share/spacegrid/spacegrid-${VERSION}-source.tar.gz", expand: true}
   - {src: LICENSE, dst: /usr/share/doc/spacegrid/copyright}
 scripts:
   postinstall: deploy/linux/postinstall.sh

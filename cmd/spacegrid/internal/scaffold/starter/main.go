@@ -1,0 +1,27 @@
+// Command starter is a small shop on Spacegrid. README.md says how to run it.
+package main
+
+import (
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/member"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+const unitName = "starter"
+
+func main() { member.Main(newUnit()) }
+
+// newUnit declares the application: its spaces, and the functions that run next to them.
+func newUnit() *processingunit.Unit {
+	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true})
+	s := &shop{
+		products:  processingunit.View[Product](u, "products", grid.ViewOptions{}),
+		orders:    processingunit.Space[Order](u, "orders"),
+		shipments: processingunit.Space[Shipment](u, "shipments"),
+	}
+	u.OnReady(s.addSampleProducts)
+	placeOrder.Handle(u, s.place)
+	processingunit.Claim(u, s.shipments, s.ship, processingunit.WorkOptions{})
+	s.addRoutes(u)
+	return u
+}

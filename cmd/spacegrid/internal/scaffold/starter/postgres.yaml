@@ -1,0 +1,18 @@
+# spacegrid dev --postgres DSN applies this file, and sets DATABASE_URL for the program.
+# The sink creates the table orders, and writes every change to it in the background.
+sinks:
+  postgres:
+    kind: postgres
+    space: [orders]
+    config:
+      dsn: env:DATABASE_URL
+      mappings:
+        - space: orders
+          table: orders
+          columns:
+            - {name: id, type: text, from: $key}
+            - {name: sku, type: text}
+            - {name: count, type: integer}
+            - {name: total, type: "numeric(12,2)"}
+            - {name: status, type: text}
+            - {name: placed, type: timestamptz}

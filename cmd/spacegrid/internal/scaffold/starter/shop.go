@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/shopspring/decimal"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// packingTime is how long an order waits before it is shipped.
+const packingTime = 2 * time.Second
+
+// Product is an entry of the space products. The tags name the stored fields, and the key.
+type Product struct {
+	SKU   string          `grid:"sku,key"`
+	Name  string          `grid:"name"`
+	Price decimal.Decimal `grid:"price,decimal=12:2"`
+}
+
+// Purchase is the request of the method order. Its key selects the partition in which the method runs.
+type Purchase struct {
+	ID    string `grid:"id,key"`
+	SKU   string `grid:"sku"`
+	Count int    `grid:"count"`
+}
+
+// Order is an entry of the space orders.
+type Order struct {
+	ID     string          `grid:"id,key"`
+	SKU    string          `grid:"sku"`
+	Count  int             `grid:"count"`
+	Total  decimal.Decimal `grid:"total,decimal=12:2"`
+	Status string          `grid:"status"`
+	Placed time.Time       `grid:"placed"`
+}
+
+// Shipment is a job. It has the key of its order, so both are in one partition.
+type Shipment struct {
+	Order string    `grid:"order,key"`
+	Due   time.Time `grid:"due"`
+}
+
+var (
+	placeOrder = processingunit.Method[Purchase, Order]{Unit: unitName, Name: "order"}
+
+	errNoProduct = processingunit.Refusal("no-product")
+	errBadCount  = processingunit.Refusal("bad-count")
+	errDuplicate = processingunit.Refusal("duplicate")
+)
+
+type shop struct {
+	products  *grid.View[Product] // a copy in the memory of every process
+	orders    *grid.Space[Order]
+	shipments *grid.Space[Shipment]
+}
+
+// place is a method: one transaction, on the member that holds the order. It may be run again after a conflict, so it
+// changes nothing except through tx.
+func (s *shop) place(ctx context.Context, tx *grid.Tx, p Purchase) (Order, error) {
+	if p.Count < 1 {
+		return Order{}, errBadCount
+	}
+	product, err := s.products.Read(ctx, p.SKU)
+	if errors.Is(err, grid.ErrNotFound) {
+		return Order{}, errNoProduct
+	} else if err != nil {
+		return Order{}, err
+	}
+	if _, err := s.orders.In(tx).Read(p.ID); err == nil {
+		return Order{}, errDuplicate
+	} else if !errors.Is(err, grid.ErrNotFound) {
+		return Order{}, err
+	}
+	total := product.Price.Mul(decimal.NewFromInt(int64(p.Count)))
+	o := Order{ID: p.ID, SKU: p.SKU, Count: p.Count, Total: total, Status: "placed", Placed: time.Now()}
+	return o, errors.Join(s.orders.In(tx).Write(o), s.shipments.In(tx).Write(Shipment{Order: o.ID, Due: o.Placed.Add(packingTime)}))
+}
+
+// ship is a job: it runs in any process, and is retried until it succeeds. Call other systems here.
+func (s *shop) ship(ctx context.Context, job *processingunit.Job[Shipment]) error {
+	if left := time.Until(job.Value.Due); left > 0 {
+		return job.Snooze(ctx, left)
+	}
+	return job.Done(ctx, func(tx *grid.Tx) error {
+		_, err := s.orders.In(tx).Change(job.Value.Order, grid.Set("status", "shipped"))
+		return err
+	})
+}
+
+// addSampleProducts fills the space products if it is empty, unless a database owns it.
+func (s *shop) addSampleProducts(ctx context.Context) error {
+	if n, err := s.products.Count(ctx, nil); err != nil || n > 0 {
+		return err
+	}
+	for _, p := range []Product{
+		{SKU: "tea", Name: "Green tea", Price: decimal.RequireFromString("4.95")},
+		{SKU: "mug", Name: "Mug", Price: decimal.RequireFromString("12.50")},
+	} {
+		if _, err := s.products.Space().Write(ctx, p); err != nil && !errors.Is(err, grid.ErrReadOnly) {
+			return err
+		}
+	}
+	return nil
+}
