@@ -20,7 +20,7 @@ var helpGroups = []helpGroup{
 	{"Connect databases and brokers", "reader sink pump writer"},
 	{"Run a cluster", "serve config members member scale upgrade"},
 	{"Monitor", "status doctor top events"},
-	{"Back up and recover", "backup store recover"},
+	{"Back up and recover", "backup site store recover"},
 	{"Secure", "user token join-token cert"},
 	{"Measure and test", "bench trial chaos"},
 	{"About this program", "version help"},
