@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
 // The temporary stores are written once and read in order, so they get small buffers.
@@ -26,6 +27,9 @@ const (
 	memTableBytes = 16 << 20
 	cacheBytes    = 48 << 20
 )
+
+// copyTries limits how often the copy of a grid is begun.
+const copyTries = 3
 
 var errStopped = errors.New("the loop has ended")
 
@@ -67,8 +71,25 @@ func (s *state) close() (err error) {
 	return err
 }
 
-// copyGrid fills the state from a snapshot of a grid, which may be sealed.
+// copyGrid fills the state from a snapshot of a grid, which may be sealed. It starts again if the snapshot is lost, or if one of
+// its spaces is dropped, because a user cannot read that any more.
 func (s *state) copyGrid(ctx context.Context, g *grid.Grid) error {
+	for try := 1; ; try++ {
+		err := s.copySnapshot(ctx, g)
+		if !errors.Is(err, snapshot.ErrLost) && !errors.Is(err, grid.ErrNoSpace) {
+			return err
+		}
+		if try == copyTries {
+			return fmt.Errorf("a member failed or a space was dropped during each of %d copies (repeat the command): %w", copyTries, err)
+		}
+		s.parts = nil
+		if err := backup.Discard(s.store); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *state) copySnapshot(ctx context.Context, g *grid.Grid) error {
 	cut, err := cluster.NewSnapshots(g.Router(), nil).Take(ctx)
 	if err != nil {
 		return err

@@ -18,7 +18,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
@@ -95,7 +94,7 @@ func (w writer) rate(limit float64) float64 {
 		callers.Go(func() (err error) {
 			for err == nil && time.Since(began) < *writeTime {
 				if n := done.Add(1); limit > 0 {
-					backoff.Pause(w.Context(), time.Until(began.Add(time.Duration(float64(n)/limit*float64(time.Second)))))
+					time.Sleep(time.Until(began.Add(time.Duration(float64(n) / limit * float64(time.Second)))))
 				}
 				err = w.write(w.Context(), rand.IntN(hotEntries), 1)
 			}

@@ -66,6 +66,9 @@ type load struct {
 	calls  context.Context
 	cancel context.CancelFunc
 
+	// keepSpaces ends the drops.
+	keepSpaces atomic.Bool
+
 	eventual *grid.Eventual[item]
 	unsynced []time.Time // when the pending writes began
 
@@ -258,7 +261,7 @@ func (l *load) changeSpaces() func(context.Context) error {
 		if steps++; steps%spaceEvery != 1 {
 			return nil
 		}
-		if label := last; l.drops && label != "" {
+		if label := last; l.drops && !l.keepSpaces.Load() && label != "" {
 			last = ""
 			return l.record(func() error { return l.g.DropSpace(ctx, "extra-"+label) }, func(c call) { l.ledger.removed[fact(label)] = c })
 		}

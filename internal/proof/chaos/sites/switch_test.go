@@ -40,6 +40,7 @@ func (s *stage) switchUnderLoad(count int, k *topic) {
 			s.Fatalf("%s has other users than %s had", s.primary.name, s.standby.name)
 		}
 	}
+	l.keepSpaces.Store(true) // a drop makes a verification start again
 	l.awaitProgress()
 	s.awaitFollowing(s.standby)
 	s.mustRun(s.primary, "site", "verify")
