@@ -355,6 +355,24 @@ func TestBadFilesWriteNothing(t *testing.T) {
 	})
 }
 
+// An old site that has lost changes in a cold start has no tail that would undo them at the new one.
+func TestASiteThatIsBehindTheFork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next, _ := forked(t, func(s site) { s.set(grid.DefaultSpace, "{a}changed", "older") }, func(site) {})
+		next.set(grid.DefaultSpace, "{a}changed", "newer")
+		next.set(grid.DefaultSpace, "{a}created", "newer")
+		var out bytes.Buffer
+		must(t, withStates(t.TempDir(), func(fork, lost *state) error { // the two grids have different histories
+			must(t, errors.Join(fork.copyGrid(t.Context(), next.g), lost.copyGrid(t.Context(), old.g)))
+			s := saver{fork: fork, lost: lost, out: json.NewEncoder(&out), now: time.Now(), sortedKeys: sortedKeys}
+			if must(t, s.save(t.Context(), Header{})); s.counts != (Counts{Skipped: 1}) || !strings.Contains(out.String(), skipUnknown) {
+				t.Errorf("%+v of\n%s", s.counts, &out)
+			}
+			return nil
+		}))
+	})
+}
+
 // A verification counts the keys whose version, value, lease or elements differ, and those that one side lacks.
 func TestVerifyFindsEachDifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
-// StartSeaweed starts SeaweedFS on loopback until the test ends, and returns the address of its S3 port. It does not wait for
+// StartSeaweed starts SeaweedFS on loopback until the test ends, and returns the address of its port for buckets. It does not wait for
 // that to answer. Each access key has the secret key, and all rights.
 func StartSeaweed(t testing.TB, program, secretKey string, accessKeys ...string) (string, *process.Process) {
 	t.Helper()
