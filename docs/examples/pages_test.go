@@ -70,8 +70,8 @@ func TestGoOnPagesIsCompiled(t *testing.T) {
 	}
 	shown := 0
 	for name, text := range pages(t) {
-		if filepath.Base(name) == "first-service.md" {
-			continue // internal/proof/outside builds its files in an empty module
+		if filepath.Base(name) == "tutorial.md" {
+			continue // internal/proof/outside follows it, and compares its excerpts with the files of spacegrid new
 		}
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
 			shown++

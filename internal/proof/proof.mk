@@ -51,8 +51,11 @@ redis-diff: ## compare random commands with redis-server, and print the known di
 bugs: ## apply each seeded bug and check that a test catches it
 	$(GO) test -tags proof ./internal/proof/chaos/bugs -count=1 -timeout 0 -v -run '^TestBugsAreCaught$$' -bugs.catch $(ARGS)
 
-.PHONY: outside
-outside: ## install from git and npm into empty directories, and follow the first pages of the manual
+.PHONY: outside openapi-python
+openapi-python: ## call a method through a Python client that is generated from /openapi.json (needs Python and PyPI)
+	$(GO) test -tags proof ./internal/proof/outside -count=1 -timeout 20m -v -run '^TestPythonClient$$' -python $(ARGS)
+
+outside: ## install from git, the archive and npm into empty directories, and follow the tutorial
 	$(GO) test -tags proof ./internal/proof/outside -count=1 -timeout 0 -v -outside $(ARGS)
 
 trial: ## run the acceptance trial

@@ -17,7 +17,7 @@ const lightClientBytes = 9_000_000
 
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
-	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w+)\n(.*?\n)```")
+	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w*)\n(.*?\n)```")
 	version  = regexp.MustCompile(` +\d+ +\{`)
 	pagePort = regexp.MustCompile(`\b74[012]\d\b`)
 )
@@ -44,6 +44,7 @@ func (m *machine) follow(t *testing.T, page string) string {
 			script.WriteString(text)
 		case language == "text":
 			want = append(want, strings.Split(strings.TrimSpace(text), "\n")...)
+		case language == "", m.inStarter(t, text): // a diagram, or an excerpt
 		default:
 			t.Fatalf("the page does not say what to do with this:\n%s", text)
 		}
@@ -79,10 +80,11 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 `+"```\n"+version.ReplaceAllString(page, " … {"))
 }
 
-// checkLightClient checks that the client program of the module in dir links nothing of a member, has no
+// checkLightClient checks that a client program in the module in dir links nothing of a member, has no
 // C code outside the standard library, and is small with its symbols and debug information.
 func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
+	m.run(t, dir, `mkdir buy && cp "$CHECKOUT/docs/examples/first/main.go" buy`)
 	deps := m.run(t, dir, `CGO_ENABLED=1 go list -deps -f '{{if not .Standard}}{{.ImportPath}} cgo={{len .CgoFiles}}{{end}}' ./buy`)
 	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
 		t.Errorf("the light client links %q", heavy)

@@ -14,12 +14,15 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
+	release "github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
 const (
 	module = "github.com/spacegrid/spacegrid"
+	// programVersion is the tag. An application that has a copy of the source requires the same, so they share the build cache.
+	programVersion = release.Program
 	// patience is the limit of one command, which may have to compile everything.
-	patience = 9 * time.Minute
+	patience = 20 * time.Minute
 )
 
 var enabled = flag.Bool("outside", false, "install the module as a user does, which compiles all of it again")
@@ -37,11 +40,9 @@ func TestFromOutside(t *testing.T) {
 	}
 	m := newMachine(t)
 	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
-	t.Run("FirstService", func(t *testing.T) {
-		t.Parallel()
-		dir := m.follow(t, m.page(t, "first-service.md"))
-		m.checkLightClient(t, filepath.Join(dir, "shop"))
-	})
+	t.Run("Tutorial", m.checkTutorial)
+	t.Run("GoInstall", func(t *testing.T) { m.checkLivePage(t, "unset GONOPROXY GIT_CONFIG_COUNT", module+" v"+programVersion) })
+	t.Run("Archive", m.checkArchive)
 	t.Run("GettingStarted", m.checkGettingStarted)
 	t.Run("JavaScript", func(t *testing.T) {
 		t.Parallel()
@@ -70,7 +71,7 @@ func newMachine(t *testing.T) *machine {
 		export GIT_DIR=$PWD/spacegrid.git GIT_WORK_TREE=$CHECKOUT
 		git -c core.compression=0 add -A
 		git -c user.name=test -c user.email=test@example.com commit -qm "the working tree"
-		git tag v0.5.0`)
+		git tag v`+programVersion)
 	return m
 }
 
@@ -110,9 +111,9 @@ func (m *machine) page(t *testing.T, name string) string {
 // portBase reserves the ports of three members, ten apart.
 func portBase(t *testing.T) int {
 	t.Helper()
-	base, release, err := ports.Span(t.Context())
+	base, free, err := ports.Span(t.Context())
 	must(t, err)
-	t.Cleanup(release)
+	t.Cleanup(free)
 	return base
 }
 
