@@ -36,12 +36,17 @@ export function logOut() {
 export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
 
 /** Returns a successful response, or throws a Problem. Options are those of fetch. */
-export async function request(address, options = {}) {
+export const request = (address, options) => send(`v1/${address}`, options);
+
+/** Returns the OpenAPI document, which has the handlers that the user may call. */
+export const describe = async () => (await send('openapi.json', { signal: AbortSignal.timeout(READ_TIMEOUT) })).json();
+
+async function send(address, options = {}) {
   const login = sessionStorage.getItem(LOGIN);
   const headers = { 'Content-Type': 'application/json', ...(login && { Authorization: login }), ...options.headers };
   let response;
   try {
-    response = await fetch(`v1/${address}`, { cache: 'no-store', ...options, headers });
+    response = await fetch(address, { cache: 'no-store', ...options, headers });
   } catch {
     throw new Problem({ status: 0, message: `${location.host} does not answer.` });
   }

@@ -50,12 +50,22 @@ export const keyParameter = (key) => (typeof key === 'string' ? encodeURICompone
 
 export const isBytes = (value) => typeof value?.$bytes === 'string' && Object.keys(value).length === 1;
 
+export const isTime = (value) => typeof value?.$time === 'string' && Object.keys(value).length === 1;
+
+/** A stored time in the browser's zone, to the second. */
+export function timeText({ $time }) {
+  const date = new Date($time);
+  if ($time.startsWith('0001-01-01T00:00:00Z')) return 'zero time';
+  return `${date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short', year: 'numeric' })} ${clock(date)}`;
+}
+
 /** A value, or one of its fields, in a line. */
 export function valueText(value) {
   if (value === undefined) return '';
   if (isBytes(value)) return clip(bytesText(decode(value.$bytes)));
+  if (isTime(value)) return timeText(value);
   if (typeof value?.$structure === 'string' && typeof value.length === 'number') return clip(`${value.$structure.replace('_', ' ')} of ${value.length}`);
-  return clip(typeof value === 'string' ? value : JSON.stringify(value));
+  return clip(typeof value === 'string' ? value : JSON.stringify(value, (_, inner) => (isTime(inner) ? timeText(inner) : inner)));
 }
 
 /** Indents JSON without parsing it, so that every number stays as it is written. */

@@ -2,7 +2,7 @@
 
 import { html } from '../third_party/htm-preact.js';
 import { path, read } from '../api.js';
-import { clip, command, count, isBytes, keyParameter, keyText, millis, some, valueText, word } from '../format.js';
+import { clip, command, count, isBytes, isTime, keyParameter, keyText, millis, some, valueText, word } from '../format.js';
 import { go, here, link, useLoad } from '../hooks.js';
 import { Command, Empty, Failure, Same, Table, submitted } from '../parts.js';
 import { Entry } from './entry.js';
@@ -18,6 +18,13 @@ function sortable(field, order) {
   return html`<a href=${here({ order: next, after: '' })} title="${action} ${field}">${clip(field, 40)}${mark}</a>`;
 }
 
+/** A field's value. Text that could be taken for a number or a word of JSON has quotes, unless the field is a decimal. */
+function cell(value, decimal) {
+  if (isTime(value)) return html`<time datetime=${value.$time} title=${value.$time}>${valueText(value)}</time>`;
+  if (!decimal && typeof value === 'string' && /^([-+]?\d+(\.\d+)?(e[-+]?\d+)?|true|false|null)$/i.test(value)) return html`<span title="text">"${clip(value)}"</span>`;
+  return valueText(value);
+}
+
 /** A column for each of the first fields and for the sort field, or one for the whole value if some are bytes. */
 function valueColumns(space, entries, order) {
   if (entries.some((e) => e.kind || isBytes(e.value))) return [['Value', (e) => valueText(e.value), 'cut wide']];
@@ -25,7 +32,9 @@ function valueColumns(space, entries, order) {
   names.delete(space.key);
   return [...names].filter((name, i) => i < FIELDS || name === order.replace(/^-/, '')).map((name) => {
     const of = (e) => (Object.hasOwn(e.value, name) ? e.value[name] : undefined);
-    return [sortable(name, order), (e) => valueText(of(e)), entries.every((e) => typeof (of(e) ?? 0) === 'number') ? 'number' : 'cut'];
+    const decimal = space.fields?.some((f) => f.path === name && f.type === 'decimal');
+    const title = html`${sortable(name, order)}${decimal && html` <span class="dim">decimal</span>`}`;
+    return [title, (e) => cell(of(e), decimal), decimal || entries.every((e) => typeof (of(e) ?? 0) === 'number') ? 'number' : 'cut'];
   });
 }
 

@@ -5,6 +5,7 @@ import { read } from '../api.js';
 import { moment, word } from '../format.js';
 import { POLL, go, here, useLoad } from '../hooks.js';
 import { Empty, Failure, Heading, MemberName, Same, State, Table, Tabs } from '../parts.js';
+import { sentence } from '../sentences.js';
 
 const KEPT = 1000;
 const SHOWN = 200;
@@ -14,7 +15,7 @@ const LEVELS = ['info', 'warn', 'error'];
 /** Adds new events. A member that has restarted tells old ones again, under other ids. */
 async function more(had = { after: 0, events: [] }) {
   const { events } = await read(`events?after=${had.after}`);
-  const all = new Map([...had.events, ...events].map((e) => [[e.at, e.member, e.alarm, e.says].join(), e]));
+  const all = new Map([...had.events, ...events.map((e) => ({ ...e, logged: e.says, says: sentence(e) }))].map((e) => [[e.at, e.member, e.alarm, e.says].join(), e]));
   return { after: events.at(-1)?.id ?? had.after, events: [...all.values()].sort((a, b) => new Date(b.at) - new Date(a.at) || b.id - a.id).slice(0, KEPT) };
 }
 
@@ -55,7 +56,7 @@ export function Events({ view, query: { member = '', level = '', text = '' } }) 
   const { data, error } = useLoad('events', more, POLL);
   const events = grouped((data?.events ?? []).filter((e) => (!member || e.member === member)
     && LEVELS.indexOf(e.level) >= LEVELS.indexOf(level)
-    && [e.says, e.detail, e.alarm].join(' ').toLowerCase().includes(text.toLowerCase())));
+    && [e.says, e.logged, e.detail, e.alarm].join(' ').toLowerCase().includes(text.toLowerCase())));
   return html`
     <${Heading} title="Events">The logs of all members, and when alarms were raised and cleared.<//>
     <div class="filter">

@@ -7,6 +7,7 @@ import { count, millis, moment, short, some, word } from '../format.js';
 import { POLL, link, useLoad } from '../hooks.js';
 import { Empty, Failure, Heading, Same, State, Table, Tabs } from '../parts.js';
 import { Plot } from '../plot.js';
+import { Handlers } from './call.js';
 import { Queues, Schedules } from './jobs.js';
 
 const WINDOW = 15 * 60_000;
@@ -81,6 +82,7 @@ function Unit({ view, name, theme, query, reload }) {
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
     <${Functions} functions=${load?.functions} />
+    <${Handlers} view=${view} unit=${name} called=${query.call} />
     <${Schedules} schedules=${schedules} onChange=${reload} />
     ${decisions.length > 0 && html`
       <h2>Decisions</h2>
@@ -98,6 +100,7 @@ function Unit({ view, name, theme, query, reload }) {
         ['State', (i) => html`<${State} is=${i.state} /> ${i.why}`],
         ['Version', (i) => [i.version, i.revision].filter(Boolean).join(' · ') || '–', 'dim'],
         ['Running', (i) => `${short(i.running)} of ${count(i.runs)}`, 'number'],
+        ['Streams', (i) => count(i.streams), 'number'],
         ['Calls/s', (i) => short(i.completed), 'number'],
         ['CPU', (i) => `${Math.round(100 * i.cpu)}%`, 'number'],
         ['View age', (i) => millis(1000 * i.view_age), 'number dim'],

@@ -51,6 +51,7 @@ func tour(t *testing.T, script string) {
 		s.browse("moves.js", all)
 	})
 	t.Run("views", func(t *testing.T) { collisionsDropped(t).browse("views.js", all) })
+	t.Run("call", func(t *testing.T) { hotel(t).browse("call.js", all) })
 	t.Run("shop", func(t *testing.T) { busyShop(t).browse(script, all) })
 }
 
