@@ -117,6 +117,9 @@ func (d *describer) structOf(p *Plan) int {
 		}
 		_, always := f.in(reflect.Zero(p.goType)) // not so behind an embedded pointer
 		field := schema.Field{Name: f.name, Type: d.typeOf(f.plan), Required: d.written && always && !f.omitEmpty}
+		if f.form == Decimal && field.Type.Kind == schema.String { // a Go string has no form of its own
+			field.Type.Kind = schema.Decimal
+		}
 		field.Type.Nullable = field.Type.Nullable || d.written && !always
 		fields = append(fields, field)
 	}

@@ -24,7 +24,7 @@ const MARKUP = '<img src=x onerror=alert(1)><script>alert(2)</script>';
 
 async function textStaysText({ page, open, fits }) {
   await put(`notes/entries?key=${encodeURIComponent(MARKUP)}`, JSON.stringify({ '<b>x</b>': MARKUP, node: { type: 'img', props: { src: 'x' } } }));
-  await open('spaces?space=notes', 'th:text("<b>x</b>")');
+  await open('spaces?space=notes', 'th a:text("<b>x</b>")');
   await page.getByRole('link', { name: MARKUP }).click();
   assert.ok((await page.inputValue('textarea')).includes(MARKUP));
   assert.equal(await page.locator('main :is(img, script, th b)').count(), 0);
@@ -55,7 +55,7 @@ async function entriesAreEdited({ page, open, press }) {
   await page.waitForSelector('dialog', { state: 'detached' });
   assert.match(await stored('notes/entries/big'), /NOT_FOUND/);
   await press('/', 'o', 'r', 'd', 'Enter');
-  await page.waitForSelector('th:text("buyer")');
+  await page.waitForSelector('th a:text("buyer")');
   await press('f', ...'price >> 3', 'Enter');
   await page.waitForSelector('mark');
 }
