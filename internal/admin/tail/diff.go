@@ -75,12 +75,18 @@ func written(fork, lost *space.Entry) bool {
 	return fork == nil || lost.Version > fork.Version && (lost.Kind.IsStructure() || !sameRoot(fork, lost))
 }
 
+// isInternal reports whether a space belongs to the grid itself. The answers to requests with an id count as users' data: without
+// them, a request whose effect has been recovered would take effect again when it is repeated.
+func isInternal(name string) bool {
+	return strings.HasPrefix(name, internalPrefix) && name != access.AnswerSpace
+}
+
 // skipReason says why the entries of a space are never written, or returns "".
 func skipReason(def *space.Definition) string {
 	switch {
 	case def.Name == access.LockSpace:
 		return skipLock
-	case strings.HasPrefix(def.Name, internalPrefix):
+	case isInternal(def.Name):
 		return skipInternal
 	case def.Source.ReadOnly:
 		return skipReader
@@ -101,7 +107,7 @@ func accountLines(fork, lost *backup.Account, now time.Time) (lines []Line, err 
 		lines = append(lines, Line{Setting: &Setting{Name: name, Change: change}})
 	}
 	for name, change := range changes(encodedSpaces(fork.Spaces()), encodedSpaces(lost.Spaces())) {
-		if !strings.HasPrefix(name, internalPrefix) {
+		if !isInternal(name) {
 			lines = append(lines, Line{Space: spaceLine(name, change, lost.Spaces())})
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure/structuretest"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 func must(t testing.TB, err error) {
@@ -323,6 +324,22 @@ func TestSpacesJobsAndLocks(t *testing.T) {
 		if err != nil || len(jobs) != 20 || !slices.IsSortedFunc(jobs, func(a, b grid.Entry) int { return bytes.Compare(b.Key, a.Key) }) {
 			t.Errorf("%v, %v", jobs, err)
 		}
+	})
+}
+
+// The answers to requests with an id are recovered with their effects, so that a repeated request finds its answer.
+func TestAnswersAreRecovered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, next, file := forked(t, func(site) {}, func(s site) {
+			s.create(space.Definition{Name: access.AnswerSpace, Shape: space.ShapeFields})
+			answer, err := msgp.FromJSON(nil, []byte(`{"response":1}`))
+			must(t, errors.Join(err, s.do(access.AnswerSpace, "{3}id", space.Op{Code: space.OpWrite, Kind: space.KindFields, Value: answer, Lease: time.Hour})))
+		})
+		outcome, _, err := next.restore(Recovery{}, bytes.NewReader(file))
+		if must(t, err); outcome.Written != 1 || outcome.Skipped != 0 {
+			t.Errorf("%+v of\n%s", outcome, file)
+		}
+		next.wantContent(old.content())
 	})
 }
 
