@@ -30,6 +30,8 @@ const (
 	noSpace space.ID = math.MaxUint32
 )
 
+var errEmptyStorage = errors.New("the storage is empty, although this site has written to it (mount its volume; if it is gone for good, remove the backup and add it again)")
+
 // attempt writes a backup from the head of its log until the first error. One goroutine owns it. Beside that
 // run the stream of changes, and one job at a time: a snapshot, an audit, or the deletion of what has been pruned.
 type attempt struct {
@@ -103,6 +105,9 @@ func (a *attempt) open(ctx context.Context) (err error) {
 		return &connector.SupersededError{Term: head.Term}
 	}
 	known := a.current().spans
+	if a.def.MaxLag > 0 && head.Number == 0 && len(known) > 0 {
+		return errEmptyStorage
+	}
 	a.update(func(p *progress) { p.spans, p.loss = head.Spans, head.Loss })
 	a.writer = a.repository.Append(head, a.router.State().Cluster.String(), a.term)
 	a.writer.SetPrimary(a.primaryAfter(&head))
@@ -199,6 +204,9 @@ func (a *attempt) mark(ctx context.Context) error {
 	if !bytes.Equal(account, a.marked.Account) {
 		m.Account = account
 	}
+	if err := a.checkMounted(ctx); err != nil {
+		return err
+	}
 	a.datePrimary(begunWall)
 	pruned, err := a.writer.Mark(ctx, m, a.complete.snapshot, when.Add(-a.def.Keep))
 	if err != nil {
@@ -209,6 +217,19 @@ func (a *attempt) mark(ctx context.Context) error {
 	a.update(func(p *progress) { p.marksDone, p.markBegun, p.primary = asked, begun, a.writer.Primary() })
 	a.marks.Notify()
 	return nil
+}
+
+// checkMounted keeps a site with a MaxLag from storing into the empty mount point of a lost volume. That would renew its lease,
+// although it could not see a promotion.
+func (a *attempt) checkMounted(ctx context.Context) error {
+	if a.def.MaxLag == 0 || len(a.current().spans) == 0 {
+		return nil
+	}
+	written, err := a.repository.HasLog(ctx)
+	if err == nil && !written {
+		return errEmptyStorage
+	}
+	return err
 }
 
 // committed publishes the progress after a mark, or after the end of a span.

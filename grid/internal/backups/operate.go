@@ -93,7 +93,7 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 	}
 	i := named(all, q.Name)
 	if i >= 0 {
-		err = m.checkSiteEdit(&all[i], q)
+		err = m.checkSiteEdit(ctx, &all[i], q)
 	}
 	switch {
 	case err != nil:
@@ -185,7 +185,12 @@ func (m *Manager) checkOwner(r *repo.Repository, head *repo.Head, def *schedule.
 	if head.Cluster == own.Cluster.String() && head.Primary.Generation > def.Generation {
 		return &repo.ReplacedError{By: head.Primary}
 	}
-	if head.Number == 0 || head.Cluster == own.Cluster.String() || head.Cluster == takenFrom {
+	switch {
+	case head.Number == 0 || head.Cluster == own.Cluster.String():
+		return nil
+	case head.Primary.Site != "": // a take-over would neither seal that site, nor leave its standbys a log to follow
+		return fmt.Errorf("%s has the backups of site %s of another cluster, which only a promotion replaces (name another prefix)", r.Place, head.Primary.Site)
+	case head.Cluster == takenFrom:
 		return nil
 	}
 	advice := "name another prefix"

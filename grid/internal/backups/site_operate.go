@@ -100,6 +100,13 @@ func (m *Manager) checkSwitch(ctx context.Context, def *schedule.Definition, to 
 	if err := m.flushSinks(flushing); err != nil {
 		return conflictf("spacegrid pump status shows why", "%v", err)
 	}
+	r, err := m.open(def.To)
+	if err == nil {
+		err = site.AwaitAlive(ctx, r, to)
+	}
+	if err != nil {
+		return conflictf(hint, "site %s cannot take over: %v", to, err)
+	}
 	return nil
 }
 
@@ -194,7 +201,7 @@ func (m *Manager) CheckLevel(ctx context.Context, level space.Level) error {
 }
 
 // checkSiteEdit refuses the changes of a backup with a site that would let two sites serve.
-func (m *Manager) checkSiteEdit(old *schedule.Definition, q *schedule.Request) error {
+func (m *Manager) checkSiteEdit(ctx context.Context, old *schedule.Definition, q *schedule.Request) error {
 	switch {
 	case old.Site == "":
 		return nil
@@ -204,6 +211,8 @@ func (m *Manager) checkSiteEdit(old *schedule.Definition, q *schedule.Request) e
 		return conflictf("wait for it, or give it up with spacegrid site resume", "a switch to site %s is under way", old.Seal.To)
 	case q.Do == schedule.DoPause:
 		return conflictf("to do without standby sites, remove it", "standby sites follow backup %s, and a paused backup would not notice a promotion", old.Name)
+	case q.Do == schedule.DoRemove:
+		return m.checkNoStandby(ctx, old)
 	case q.Do != schedule.DoAdd || q.Definition.To == old.To:
 		return nil
 	}
@@ -211,6 +220,25 @@ func (m *Manager) checkSiteEdit(old *schedule.Definition, q *schedule.Request) e
 	after, errAfter := m.open(q.Definition.To)
 	if errBefore == nil && errAfter == nil && before.Place != after.Place {
 		return conflictf("stop the standby sites, remove the backup and add it again", "standby sites follow backup %s in %s", old.Name, before.Place)
+	}
+	return nil
+}
+
+// checkNoStandby refuses to remove a backup while a site could be promoted from it, which this one would then not notice.
+func (m *Manager) checkNoStandby(ctx context.Context, def *schedule.Definition) error {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	sites, err := m.readSites(ctx, def)
+	switch state := m.gate.State(); {
+	case errors.Is(err, repo.ErrNoBackup), errors.Is(err, repo.ErrNoSite), err != nil && state != nil && state.Forced:
+		return nil
+	case err != nil:
+		return conflictf("if the storage is gone for good, run spacegrid site resume --force first", "whether a site follows backup %s is unknown: %v", def.Name, err)
+	}
+	for i := range sites.Sites {
+		if s := &sites.Sites[i]; s.Role == site.RoleStandby {
+			return conflictf("stop its members, and run spacegrid site forget "+s.Name, "site %s follows backup %s, and this site would not notice its promotion", s.Name, def.Name)
+		}
 	}
 	return nil
 }

@@ -135,3 +135,9 @@ func (h *Head) Begun() bool {
 	spans := h.Spans.Restorable()
 	return len(spans) > 0 && spans[len(spans)-1].Last > h.Primary.Promotion.Fork.Head
 }
+
+// HasLog reports whether the bucket has any log object, with one short listing.
+func (r *Repository) HasLog(ctx context.Context) (bool, error) {
+	dirs, err := r.numbers(ctx, logDir)
+	return len(dirs) > 0, err
+}

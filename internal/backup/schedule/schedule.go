@@ -157,7 +157,7 @@ type Hosting struct {
 	Restore func(context.Context, *store.Store) error
 	// OpenRestored returns the repository that Restore reads. It may be nil.
 	OpenRestored func() (*repo.Repository, error)
-	// OfSite says that nobody has asked for Restore, which is there for a primary site that has lost all its data.
+	// OfSite says that nobody has asked for a restore. Restore then only keeps the members of a site from forming an empty cluster.
 	OfSite bool
 }
 

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
@@ -75,6 +77,28 @@ func Read(ctx context.Context, r *repo.Repository, now func() time.Time) (*Statu
 		s.Sites[0].Role = RolePromoted
 	}
 	return s, nil
+}
+
+// AwaitAlive blocks until as many members of a standby as it needs have reported anew, for silentAfter at most. A member that has
+// just died still has a recent report.
+func AwaitAlive(ctx context.Context, r *repo.Repository, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, silentAfter)
+	defer cancel()
+	before, err := r.Reports(ctx)
+	for err == nil && backoff.Pause(ctx, pollEvery) {
+		var now []repo.Progress
+		now, err = r.Reports(ctx)
+		now = slices.DeleteFunc(now, func(p repo.Progress) bool {
+			return p.Site != name || slices.ContainsFunc(before, func(old repo.Progress) bool { return old.Site == name && old.Member == p.Member && old.At.Equal(p.At) })
+		})
+		if len(now) > 0 && len(now) >= now[0].Expect {
+			return nil
+		}
+	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("not all its members have reported within %s", silentAfter)
+	}
+	return err
 }
 
 // Summarize judges the reports, which are ordered by site. Lags are ages, so they grow while nobody writes. A clock that is behind
@@ -149,7 +173,11 @@ func (s *Status) Find(name string) *Site {
 func (s *Status) BlocksPromotion(name string) []string {
 	target := s.Find(name)
 	if target == nil {
-		return []string{"no member has ever reported as site " + name}
+		names := make([]string, len(s.Sites))
+		for i := range s.Sites {
+			names[i] = s.Sites[i].Name
+		}
+		return []string{"no member has ever reported as site " + name + ", and the sites are " + strings.Join(names, ", ")}
 	}
 	if s.Sites[0].Role == RolePromoted {
 		return append(slices.Clone(target.Blocks), "site "+s.Primary+" has just been promoted, and may be starting")

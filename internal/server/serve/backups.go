@@ -24,7 +24,7 @@ import (
 const backupEnvPrefix = "BACKUP_"
 
 // errRestore ends a member whose restore has failed.
-var errRestore = errors.New("--restore-from: nothing was restored")
+var errRestore = errors.New("nothing was restored")
 
 // backupFlags are the flags of a member about backups.
 type backupFlags struct {
@@ -88,7 +88,11 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 		h.Restore = func(ctx context.Context, s *store.Store) error {
 			err := p.restore(ctx, &h, s, log)
 			if err != nil && ctx.Err() == nil {
-				p.backups.stop(fmt.Errorf("%w: %w", errRestore, err))
+				flag := "--restore-from"
+				if h.OfSite {
+					flag = "--standby-of"
+				}
+				p.backups.stop(fmt.Errorf("%s: %w: %w", flag, errRestore, err))
 				<-ctx.Done() // so that the member does not try again while it stops
 			}
 			return err
@@ -99,18 +103,15 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 
 func (p *Process) restore(ctx context.Context, h *schedule.Hosting, s *store.Store, log *slog.Logger) error {
 	r, err := h.OpenRestored()
-	if err == nil && h.OfSite {
-		err = p.site.checkPrimary(ctx, r)
-	}
 	if err != nil {
 		return err
 	}
-	log.Info("no member has data, so a backup is restored", "from", r.Place)
-	began, to := time.Now(), p.backups.to
 	if h.OfSite {
-		to = ""
+		return p.site.refuseEmptyCluster(ctx, r)
 	}
-	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: to, Now: time.Now, Unsecured: p.Config.Security == nil})
+	log.Info("no member has data, so a backup is restored", "from", r.Place)
+	began := time.Now()
+	at, err := r.Restore(ctx, s, repo.RestoreOptions{To: p.backups.to, Now: time.Now, Unsecured: p.Config.Security == nil})
 	if err == nil {
 		log.Info("the backup is restored; its sinks, readers and backups are paused", "to", at.UTC().Format(repo.TimeFormat), "took", time.Since(began))
 	}

@@ -90,13 +90,19 @@ func (s *siteFlags) siteName() string {
 	return cmp.Or(s.known.Name, s.name)
 }
 
-// checkPrimary refuses a restore that nobody has asked for, unless this site is the primary.
-func (s *siteFlags) checkPrimary(ctx context.Context, r *repo.Repository) error {
+// refuseEmptyCluster says why members without data form no cluster. A restore that nobody has asked for would make a second
+// primary, since the first may be alive, or another site may be promoted later.
+func (s *siteFlags) refuseEmptyCluster(ctx context.Context, r *repo.Repository) error {
 	head, err := r.Head(ctx)
-	if err == nil && head.Primary.Site != s.siteName() {
-		err = fmt.Errorf("no member has data, and site %s is not the primary (start the members with empty data directories, and they follow)", s.siteName())
+	switch name := s.siteName(); {
+	case err != nil:
+		return err
+	case head.Primary.Site != name:
+		return fmt.Errorf("no member has data, and site %s is not the primary (start the members with empty data directories, and they follow)", name)
+	default:
+		return fmt.Errorf("no member has data, but the backup names site %s as its primary (if that is another site, correct --site; "+
+			"if this site has lost its disks, promote a standby; then start these members with empty data directories, and they follow)", name)
 	}
-	return err
 }
 
 // readKnownSite returns the zero knownSite if there is no file.

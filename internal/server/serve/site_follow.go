@@ -102,7 +102,7 @@ func (p *Process) follow(ctx context.Context, h *schedule.Hosting, s *store.Stor
 	case ctx.Err() != nil:
 		return nil
 	case errors.Is(err, repo.ErrBegun):
-		p.notef("site %s is the primary: this member joins it, and if no member has data, the backup is restored", c.Site)
+		p.notef("site %s is the primary: this member joins its other members", c.Site)
 		return nil
 	case err == nil:
 		p.notef("site %s is the primary in generation %d, and starts", c.Site, primary.Generation)

@@ -1,0 +1,66 @@
+package backups_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
+)
+
+// A backup that a standby could be promoted from is neither removed by its site, nor taken over by another grid.
+func TestAFollowedBackupStays(t *testing.T) {
+	runSites(t, func(t *testing.T, w *world) {
+		east, west := w.twoSites(1, 1, 0)
+		ctx, own := t.Context(), manage.Backups{Grid: east.member(0)}
+		wantConflict(t, own.Remove(ctx, "b"), "site west follows backup b")
+		other := manage.Backups{Grid: w.site("north", 1).start()}
+		if err := other.Add(ctx, schedule.Definition{Name: "b", To: "memory:"}); !strings.Contains(fmt.Sprint(err), "only a promotion replaces") {
+			t.Errorf("another grid: %v", err)
+		}
+		west.stop()
+		_, err := w.Forget(ctx, "west")
+		must(t, err)
+		east.link.away.Store(true)
+		wantConflict(t, own.Remove(ctx, "b"), "is unknown")
+		east.link.away.Store(false)
+		must(t, own.Remove(ctx, "b"))
+	})
+}
+
+// A switch to a standby that has just died is refused, although its last report is recent.
+func TestASwitchNeedsALiveStandby(t *testing.T) {
+	runSites(t, func(t *testing.T, w *world) {
+		east, west := w.twoSites(1, 1, 0)
+		west.stop()
+		wantConflict(t, manage.Sites{Grid: east.member(0)}.Switch(t.Context(), "west", 0), "not all its members have reported")
+		write(t, east.member(0), "afterwards", 1)
+	})
+}
+
+// An empty mount point is not the storage: with a MaxLag the site stops, and goes on when the volume is back.
+func TestMaxLagNoticesAnEmptyStorage(t *testing.T) {
+	runSites(t, func(t *testing.T, w *world) {
+		east, west := w.twoSites(1, 1, 8*time.Second)
+		west.stop()
+		records := recordsOf(t, east.member(0))
+		mount := func(objects map[string][]byte) (before map[string][]byte) {
+			must(t, w.bucket.do(func() error {
+				before, w.bucket.objects = w.bucket.objects, objects
+				return nil
+			}))
+			return before
+		}
+		volume := mount(map[string][]byte{})
+		time.Sleep(20 * time.Second)
+		if err := tryWrite(t, records, "k"); !errors.Is(err, seal.ErrSealed) {
+			t.Errorf("a write without the volume: %v", err)
+		}
+		mount(volume)
+		w.await("east serves", func() bool { return tryWrite(t, records, "k") == nil })
+	})
+}
