@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/location"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 func (a *app) backupCommand() *cobra.Command {
@@ -87,7 +89,18 @@ describes the URL.`,
 			if err := cmp.Or(def.Complete(), location.Check(def.To)); err != nil {
 				return cli.Usagef("%w", err)
 			}
-			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error { return manage.Backups{Grid: g}.Add(ctx, def) })
+			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if !c.Flags().Changed("max-lag") && seal.ParseSite(g.Router().State().Backups()).Name != "" {
+					old, err := manage.Sites{Grid: g}.Definition(ctx)
+					if err != nil {
+						return fmt.Errorf("nothing was changed, because the --max-lag to keep cannot be read: %w", err)
+					}
+					if old.Name == def.Name {
+						def.MaxLag = old.MaxLag
+					}
+				}
+				return manage.Backups{Grid: g}.Add(ctx, def)
+			})
 		},
 	}
 	c.Flags().StringVar(&def.To, "to", "", "URL of the storage: s3://BUCKET/PREFIX or file:///PATH")
@@ -95,7 +108,7 @@ describes the URL.`,
 	c.Flags().Var(daysFlag{&def.Keep}, "keep", "how far back a restore can go")
 	c.Flags().Var(daysFlag{&def.Interval}, "interval", "time between two uploads of changes, and so about the most that a restore loses")
 	c.Flags().StringVar(&def.Site, "site", "", "name of this site, which lets standby sites follow the backup; see spacegrid site --help")
-	c.Flags().DurationVar(&def.MaxLag, "max-lag", 0, "with a site: refuse requests when nothing has been stored for this long, so that two sites never serve (default: serve on)")
+	c.Flags().DurationVar(&def.MaxLag, "max-lag", 0, "with a site: refuse requests when nothing has been stored for this long, so that two sites never serve; 0 serves on (default: as before, or 0)")
 	return c
 }
 
@@ -148,6 +161,9 @@ func (a *app) showBackups(all []schedule.Status) error {
 	for _, s := range all {
 		if s.Trouble != "" {
 			a.Notef("%s: %s", s.Name, cli.Printable(s.Trouble))
+		}
+		if n := len(s.Spans); n > 1 {
+			a.Notef("%s has its last gap after %s: %s", s.Name, s.Spans[n-2].Until.UTC().Format(repo.TimeFormat), cli.Printable(s.Spans[n-2].Gap))
 		}
 	}
 	return err

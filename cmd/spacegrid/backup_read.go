@@ -90,6 +90,9 @@ continue each snapshot without a gap. Exit with status 1 if anything is wrong.`,
 			a.Notef("  times that need these objects cannot be restored; if the grid is running: spacegrid backup now NAME")
 			return cli.Exit(cli.ExitError)
 		}
+		if head, err := r.Head(ctx); err == nil && head.Loss != nil {
+			a.Notef("warning: objects have disappeared, first %s, and these spans leave out the times that needed them", cli.Printable(head.Loss.Object))
+		}
 		a.Notef("sound: %d objects", report.Objects)
 		return err
 	})

@@ -76,7 +76,13 @@ has dead letters, because parts of their transactions would be written. Settle t
 						Hint: "nothing was changed; see spacegrid pump dead list " + args[0] + ", and replay or drop them, or say --force",
 					}
 				}
-				return g.ResyncSink(ctx, args[0])
+				if err := g.ResyncSink(ctx, args[0]); err != nil {
+					return err
+				}
+				if slices.ContainsFunc(g.Sinks(), func(d grid.SinkDefinition) bool { return d.Name == args[0] && d.Paused }) {
+					a.Notef("the sink is paused, so the resync begins with: spacegrid pump resume %s", args[0])
+				}
+				return nil
 			})
 		},
 	}

@@ -8,13 +8,15 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 func (a *app) readerResumeCommand() *cobra.Command {
 	var keep string
-	var yes bool
+	var yes, force bool
 	c := &cobra.Command{
 		Use:   "resume NAME",
 		Short: "Resume a reader of a restored grid",
@@ -25,7 +27,9 @@ grid, nothing is written, and you choose:
   --keep database   the spaces are emptied, and loaded from the tables
   --keep grid       the tables get the entries, and rows without an entry are deleted
 
-Choose before clients write to the grid. It has no time limit unless --timeout is given.`,
+--keep database loses what clients have written to those spaces since the restore. At a site
+that was promoted they go on by themselves, so there it also takes --force: instead, recover
+the tail and keep the grid. It has no time limit unless --timeout is given.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch side := source.Owner(keep); {
@@ -36,6 +40,12 @@ Choose before clients write to the grid. It has no time limit unless --timeout i
 			}
 			var pruned source.Pruned
 			err := a.withReader(c, args[0], func(ctx context.Context, g *grid.Grid) (err error) {
+				if source.Owner(keep) == source.OwnerDatabase && !force && seal.ParseSite(g.Router().State().Backups()).Generation > 1 {
+					return &space.Error{
+						Code: space.CodeConflict, Detail: "--keep database would delete what clients have written since this site was promoted; nothing was changed",
+						Hint: "run spacegrid site recover and then --keep grid, or accept that loss with --force",
+					}
+				}
 				pruned, err = manage.ResumeReader(ctx, g, args[0], source.Owner(keep))
 				return err
 			})
@@ -54,5 +64,6 @@ Choose before clients write to the grid. It has no time limit unless --timeout i
 	}
 	c.Flags().StringVar(&keep, "keep", "", "the side that wins where tables of the grid differ from their spaces: database or grid")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm --keep")
+	c.Flags().BoolVar(&force, "force", false, "allow --keep database at a site that was promoted")
 	return c
 }

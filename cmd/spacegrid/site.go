@@ -117,7 +117,13 @@ func (a *app) showSites(status *site.Status) error {
 		}
 		t.Add(s.Name, s.Role, s.Generation, members, stored, applied, cmp.Or(strings.Join(s.Blocks, "; "), "-"))
 	}
-	return a.Show(status, t)
+	if err := a.Show(status, t); err != nil {
+		return err
+	}
+	if status.MaxLagSeconds > 0 && a.Flags.Output != cli.OutputJSON {
+		a.Notef("the primary refuses requests once it has stored nothing for %s (--max-lag)", formatLag(status.MaxLagSeconds))
+	}
+	return nil
 }
 
 // formatLag rounds up, so that a lag is never shown as less than it is.

@@ -37,7 +37,7 @@ is 5 if the switch was refused or given up; the primary then serves as before.`,
 			if err := (manage.Sites{Grid: g}).Switch(ctx, args[0], drain); err != nil {
 				return err
 			}
-			return a.showDone(map[string]string{"primary": args[0]}, "site "+args[0]+" is the primary")
+			return a.showDone(map[string]string{"primary": args[0]}, "site "+args[0]+" is the primary; spacegrid site status shows it as promoted until it serves")
 		},
 	}
 	c.Flags().DurationVar(&drain, "drain", schedule.DefaultDrain, "how long running jobs may take to finish; those that take longer run again")

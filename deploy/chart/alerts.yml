@@ -267,7 +267,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "The settings of a queue keep its jobs from running, or delete them"
+          summary: "A queue is missing, or its settings stop or delete its jobs"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridScheduleLate
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="schedule-late"}) == 1

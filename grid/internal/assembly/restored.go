@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // After a restore, each sink is pending (backup.Pending), and its pumps write nothing. When it is resumed, one member has it
@@ -113,7 +114,8 @@ func describeCatchUp(state *cluster.State, def *cluster.Sink, err error) (proble
 	cause = strings.ToValidUTF8(cause[:min(len(cause), maxProblemBytes)], "")
 	switch {
 	case errors.Is(err, catchup.ErrAhead), errors.Is(err, catchup.ErrUnrelated):
-		return fmt.Sprintf("grid: %s; nothing is written, because it may have the only copy of lost writes (to keep them: %s ; to discard them: %s)", cause, keepSink, keepGrid), true
+		return fmt.Sprintf("grid: %s; %s (to keep the grid, as after site recover, and lose what only the sink has: %s ; "+
+			"to keep the sink, and lose what clients have written to the grid since: %s)", cause, overview.AwaitsChoice, keepGrid, keepSink), true
 	case errors.Is(err, repo.ErrNotKept):
 		return fmt.Sprintf("grid: the sink is older than the restored grid, and the backup does not reach back to it (to make it equal to the grid: %s)", keepGrid), true
 	case errors.Is(err, catchup.ErrResync):

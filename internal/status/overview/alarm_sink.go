@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -47,9 +48,18 @@ func sinkHeldBack(v *View, s *Sink) Alarm {
 	return a
 }
 
+// AwaitsChoice is part of the trouble of a sink that is ahead of a restored grid. No retry ends that.
+const AwaitsChoice = "nothing is written until you choose a side, because the sink may have the only copy of lost writes"
+
 func sinkAway(v *View, s *Sink) Alarm {
 	if !s.has("away") || s.Paused {
 		return Alarm{}
+	}
+	if strings.Contains(s.Trouble, AwaitsChoice) {
+		return Alarm{
+			Says: fmt.Sprintf("Sink %s is waiting: %s.", s.Name, s.Trouble),
+			Do:   "Run one of those commands. Then wait until it has caught up:", Command: v.command("pump flush " + shellWord(s.Name)),
+		}
 	}
 	means := "it gets a snapshot if they are no longer kept"
 	if s.Required {
