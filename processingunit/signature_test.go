@@ -127,7 +127,7 @@ func TestHandlersAtThePorts(t *testing.T) {
 			{"hotel/count", `{}`, `200 {"response":4}`},
 			{"desk/greet", `{"request":{"guest":"ann","other":1}}`, `200 {"response":"hi ann"}`},
 			{"desk/greet", `{"key":"k"}`, "404 ", "call it without a key"},
-			{"hotel/boook", `{}`, "400 ", `did you mean \"book\"`},
+			{"hotel/bookk", `{}`, "400 ", `did you mean \"book\"`},
 			{"hotle/book", `{"key":7}`, "404 ", `did you mean \"hotel\"`},
 		} {
 			has(fetch(http.MethodPost, "/v1/units/"+c[0], c[1]), c[2:]...)

@@ -94,9 +94,9 @@ func (k *gateKeeper) logSeal(cause error) {
 	if refusal := k.gate.State().Refusal(seal.Request); refusal != nil {
 		why = refusal.Why
 	}
-	switch {
-	case why == k.logged:
-	case why == "":
+	switch why {
+	case k.logged:
+	case "":
 		k.Logger.Info("this site is the primary, and serves")
 	default:
 		k.Logger.Warn("requests are refused", "reason", why, "err", cause)
@@ -119,7 +119,8 @@ func (k *gateKeeper) confirm(ctx context.Context, def *schedule.Definition) erro
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	asking.Go(func() {
-		k.askMembers(ctx, &schedule.SiteRequest{Generation: def.Generation}, func(s schedule.MemberState) {
+		// Without an answer, the storage decides.
+		_ = k.askMembers(ctx, &schedule.SiteRequest{Generation: def.Generation}, func(s schedule.MemberState) {
 			if s.Confirmed {
 				k.gate.Confirm(def.Generation, s.Forced)
 				cancel()

@@ -178,10 +178,10 @@ func (a *attempt) stepAll(ctx context.Context, r seal.Record, step seal.Step) (b
 
 // takeStep is a member's side of stepAll.
 func (m *Manager) takeStep(ctx context.Context, q *schedule.SiteRequest) error {
-	switch reached := m.gate.Advance(q.Generation, q.Switch, q.Step); {
-	case reached == 0:
+	switch m.gate.Advance(q.Generation, q.Switch, q.Step) {
+	case 0:
 		return invalid(errSwitchOver)
-	case reached == seal.Synced:
+	case seal.Synced:
 		return m.Node.Views().SyncWrites(ctx)
 	}
 	return m.gate.AwaitMerges(ctx)

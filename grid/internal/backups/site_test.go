@@ -162,7 +162,7 @@ func switchThereAndBack(t *testing.T, w *world, j *journal) {
 		}
 	}
 	applied := len(acknowledged) + len(slices.DeleteFunc(unknown, func(i int) bool { return !keys[fmt.Sprint("a", i)] }))
-	if n, err := list.Len(ctx); err != nil || int(n) != applied || len(keys) != 2*applied+1 || j.resyncs > 0 {
+	if n, err := list.Len(ctx); err != nil || n != applied || len(keys) != 2*applied+1 || j.resyncs > 0 {
 		t.Errorf("%d transactions have left %d elements, %d keys and %d resyncs: %v", applied, n, len(keys), j.resyncs, err)
 	}
 }

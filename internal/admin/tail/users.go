@@ -48,9 +48,9 @@ func compareUsers(before, after string, now time.Time) (revoked, granted []UserC
 		case was.Disabled && !is.Disabled:
 			granted = append(granted, UserChange{User: name, What: "user enabled"})
 		}
-		switch {
-		case was.Password == is.Password:
-		case was.Password == "":
+		switch was.Password {
+		case is.Password:
+		case "":
 			granted = append(granted, UserChange{User: name, What: "password set"})
 		default:
 			revoked = append(revoked, UserChange{User: name, What: "password changed"})

@@ -82,7 +82,8 @@ func (r *Repository) loadSnapshot(ctx context.Context, s *store.Store, from Snap
 	if err != nil {
 		return nil, err
 	}
-	return x, x.begin()
+	err = x.begin()
+	return x, err
 }
 
 // cutLog passes the log objects after a snapshot to a cutter until its time is reached, and finishes it. It calls passed

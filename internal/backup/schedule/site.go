@@ -14,9 +14,10 @@ import (
 const LevelSites = space.LevelJobs
 
 const (
-	// DefaultDrain is how long a switch waits for running jobs, and MaxDrain the most that it can be asked to.
+	// DefaultDrain is how long a switch waits for running jobs.
 	DefaultDrain = 10 * time.Second
-	MaxDrain     = time.Hour
+	// MaxDrain is the longest that it can be asked to.
+	MaxDrain = time.Hour
 	// maxSiteInterval keeps the lag of a healthy standby below its alarm.
 	maxSiteInterval = 10 * time.Second
 	// MarksPerMaxLag is how many objects a primary writes within MaxLag, so that one or two may be late.

@@ -12,7 +12,7 @@ import (
 // A standby's lag is that of its slowest live member, also by a clock that is behind, and each obstacle is named.
 func TestSummarize(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	ago := func(seconds time.Duration) time.Time { return now.Add(-seconds * time.Second) }
+	ago := func(seconds int) time.Time { return now.Add(-time.Duration(seconds) * time.Second) }
 	for name, tc := range map[string]struct {
 		change          func(second *repo.Progress)
 		clock           time.Duration

@@ -30,7 +30,7 @@ func FuzzOperations(f *testing.F) {
 			return
 		}
 		o := c.Operations(nil)
-		b, err := json.Marshal(o)
+		b, err := json.Marshal(o) //nolint:musttag // only the references in the text matter
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,12 +8,18 @@ import (
 )
 
 // Rights has what each kind of request takes. The other kinds are for members.
-var Rights = map[kind]access.Right{kindCall: access.Call, kindCensus: access.LoggedIn, kindLoads: access.Monitor, kindStop: access.Operate}
+// The list of handlers has only the units that its user may call.
+var Rights = map[kind]access.Right{
+	kindCall: access.Call, kindKey: access.Call, kindCensus: access.LoggedIn, kindHandlers: access.LoggedIn, kindLoads: access.Monitor, kindStop: access.Operate,
+}
 
 // SampleRequest returns a well-formed request of a kind.
 func SampleRequest(k kind, unit string) []byte {
 	if k == kindCall || k == kindForward {
 		return (&call{demand: demand{handler: servicePrefix + "s"}, unit: unit}).encode(context.Background(), k, "", false)
+	}
+	if k == kindKey {
+		return encodeJSON(k, keyRequest{Unit: unit, Handler: "h"})
 	}
 	return append([]byte{k}, "null"...)
 }

@@ -83,7 +83,7 @@ func TestMaxLag(t *testing.T) {
 		g.Renew(1, time.Now().Add(-time.Second), 3*time.Second)
 		time.Sleep(2*time.Second - 1)
 		want(t, &g, "just in time", "crsf")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		want(t, &g, "too late", "")
 		g.Confirm(1, true)
 		time.Sleep(time.Hour)

@@ -103,5 +103,5 @@ func writeFiles(dir, name string) error {
 }
 
 func writeFile(dir, name string, content []byte) error {
-	return os.WriteFile(filepath.Join(dir, name), content, 0o644)
+	return os.WriteFile(filepath.Join(dir, name), content, 0o644) //nolint:gosec // the user names the directory, and the names are embedded
 }

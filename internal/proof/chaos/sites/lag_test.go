@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -84,8 +85,8 @@ func (s *stage) watch(o outage) {
 	}
 	for ; len(sites) > 0; backoff.Pause(s.Context(), lookEvery) {
 		s.checkStatus(o)
-		for i := len(sites) - 1; i >= 0; i-- {
-			x, least := sites[i], time.Since(o.since)
+		for i, x := range slices.Backward(sites) {
+			least := time.Since(o.since)
 			metrics := s.metrics(x)
 			s.checkLag(o, "the metrics of "+x.name, least, highest(metrics, storedLag), highest(metrics, appliedLag))
 			switch raised := highest(metrics, behindAlarm); {

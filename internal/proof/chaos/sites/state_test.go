@@ -21,7 +21,7 @@ import (
 )
 
 // labelPattern finds the label of a write in a key or an element.
-var labelPattern = regexp.MustCompile(`op[0-9]+`)
+var labelPattern = regexp.MustCompile(`op\d+`)
 
 // item is every entry of the load that is no structure.
 type item struct {

@@ -40,7 +40,7 @@ func (s *shop) showPage(w http.ResponseWriter, r *http.Request) {
 		products = append(products, p)
 	}
 	if err := index.Execute(w, products); err != nil {
-		slog.Warn("the page was not sent", "error", err)
+		slog.Default().Warn("the page was not sent", "error", err)
 	}
 }
 
@@ -61,6 +61,6 @@ func fail(w http.ResponseWriter, err error) {
 		http.Error(w, refusal.Message, http.StatusUnprocessableEntity)
 		return
 	}
-	slog.Warn("a request has failed", "error", err)
+	slog.Default().Warn("a request has failed", "error", err)
 	http.Error(w, "the shop is unavailable; check the orders before you try again", http.StatusServiceUnavailable)
 }
