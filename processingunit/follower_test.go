@@ -108,6 +108,9 @@ func TestLeadersRunHandlers(t *testing.T) {
 
 // Each call takes effect once and soon, whatever becomes of the member that it is sent to first.
 func TestCallsOutliveTheirFollower(t *testing.T) {
+	// Raft's timer is drawn from one to two heartbeat timeouts, and may fire just too early. So a follower can take three to notice
+	// that it has no leader. The caller learns of it with its next probe.
+	const heartbeat, probePause, probeTimeout = 500 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond
 	for name, fault := range map[string]func(c *gridtest.Cluster, leader, follower int){
 		"is killed":              func(c *gridtest.Cluster, _, follower int) { c.Kill(follower) },
 		"falls silent":           func(c *gridtest.Cluster, _, follower int) { c.Slow(follower, 5*time.Second) },
@@ -128,7 +131,7 @@ func TestCallsOutliveTheirFollower(t *testing.T) {
 					runs.deploy(t, c, follower)
 					wg.Go(func() { time.Sleep(25 * time.Millisecond); fault(c, leader, follower) })
 				}
-				if slowest := fillCarts(t, g, 10*time.Millisecond); slowest > 1500*time.Millisecond {
+				if slowest := fillCarts(t, g, 10*time.Millisecond); slowest > 3*heartbeat+probePause+probeTimeout {
 					t.Errorf("a call has taken %v", slowest)
 				}
 			})
