@@ -16,7 +16,7 @@ func (a *app) devCommand() *cobra.Command {
 	p := serve.Process{Out: a.Err}
 	var application applicationFlags
 	c := &cobra.Command{
-		Use:   "dev [DIR] [-- ARG...]",
+		Use:   "dev [flags]\n  spacegrid dev DIR [flags] [-- ARG...]",
 		Short: "Run one member on loopback, or an application that is rebuilt when it changes",
 		Long:  devHelp,
 		Example: `  spacegrid dev

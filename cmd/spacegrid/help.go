@@ -29,8 +29,11 @@ var helpGroups = []helpGroup{
 // groupCommands puts the commands of root into helpGroups. cobra lists the commands of a group by name.
 func groupCommands(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
+	// Scripts find the commands below this heading, up to the next line that ends with a colon.
+	heading := "Available Commands:\n\n"
 	for _, group := range helpGroups {
-		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
+		root.AddGroup(&cobra.Group{ID: group.title, Title: heading + group.title})
+		heading = ""
 		names := strings.Fields(group.commands)
 		for _, c := range root.Commands() {
 			if slices.Contains(names, c.Name()) {

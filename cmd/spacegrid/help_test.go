@@ -26,7 +26,7 @@ func TestEveryCommandHasAGroup(t *testing.T) {
 	}
 	var out strings.Builder
 	if status := run(t.Context(), []string{"--help"}, nil, &out, &out); status != 0 ||
-		!strings.Contains(out.String(), "\nMonitor:\n  doctor") || strings.Contains(out.String(), "Additional Commands") {
+		!strings.Contains(out.String(), "\nMonitor\n  doctor") || strings.Contains(out.String(), "Additional Commands") {
 		t.Errorf("status %d:\n%s", status, &out)
 	}
 }

@@ -3,7 +3,6 @@ package surface
 import (
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -13,10 +12,6 @@ import (
 var (
 	flagLine    = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?: (\w\S*))?(?: {2,}(.*))?$`)
 	flagDefault = regexp.MustCompile(`\(default ("[^"]*"|\S+)\)$`)
-	// optionalArg is one such as [DIR]. A usage line with it includes the form without.
-	optionalArg = regexp.MustCompile(` \[(-- )?[A-Z.]+\]`)
-	// otherParts are the headings that follow the usage and list no commands.
-	otherParts = []string{"Aliases:", "Examples:", "Flags:", "Global Flags:"}
 )
 
 // commands lists command lines and flags as the program's own help has them.
@@ -32,20 +27,20 @@ func commands(t *testing.T) []string {
 			t.Fatalf("%q: %v", command, err)
 		}
 		name := strings.Join(append([]string{"spacegrid"}, command...), " ")
-		part := "Usage:"
-		_, help, _ := strings.Cut(string(out), "Usage:\n")
-		for line := range strings.SplitSeq(help, "\n") {
+		part := ""
+		for line := range strings.SplitSeq(string(out), "\n") {
 			if line != "" && line[0] != ' ' {
-				part = line
+				if strings.HasSuffix(line, ":") { // the titles of groups of commands do not
+					part = line
+				}
 				continue
 			}
 			words := strings.Fields(line)
 			switch {
 			case len(words) == 0:
 			case part == "Usage:":
-				usage := strings.Join(words, " ")
-				items = append(items, usage, optionalArg.ReplaceAllString(usage, ""))
-			case !slices.Contains(otherParts, part):
+				items = append(items, strings.Join(words, " "))
+			case part == "Available Commands:":
 				todo = append(todo, append(command[:len(command):len(command)], words[0]))
 			case part == "Flags:":
 				m := flagLine.FindStringSubmatch(line)
