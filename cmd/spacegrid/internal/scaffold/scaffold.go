@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// placeholder is the directory of the files, and the word in them that the application's name replaces.
-	placeholder = "starter"
+	// starterName is the directory of the files, and the word in them that the application's name replaces.
+	starterName = "starter"
 	ignored     = "/.spacegrid/\n/bin/\n/data/\n"
 )
 
@@ -86,16 +86,16 @@ func claim(dir string) (undo func() error, _ error) {
 }
 
 func writeFiles(dir, name string) error {
-	files, err := starter.ReadDir(placeholder)
+	files, err := starter.ReadDir(starterName)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
-		text, err := starter.ReadFile(placeholder + "/" + f.Name())
+		text, err := starter.ReadFile(starterName + "/" + f.Name())
 		if err != nil {
 			return err
 		}
-		if err := writeFile(dir, f.Name(), bytes.ReplaceAll(text, []byte(placeholder), []byte(name))); err != nil {
+		if err := writeFile(dir, f.Name(), bytes.ReplaceAll(text, []byte(starterName), []byte(name))); err != nil {
 			return err
 		}
 	}

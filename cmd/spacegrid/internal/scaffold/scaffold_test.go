@@ -63,12 +63,12 @@ func TestCreate(t *testing.T) {
 	if err != nil || !bytes.Contains(out, []byte("example.com/my-shop.test")) {
 		t.Errorf("%s, %v", out, err)
 	}
-	files, err := os.ReadDir(placeholder)
+	files, err := os.ReadDir(starterName)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range files {
-		if text, err := os.ReadFile(filepath.Join(dir, f.Name())); err != nil || bytes.Contains(text, []byte(placeholder)) {
+		if text, err := os.ReadFile(filepath.Join(dir, f.Name())); err != nil || bytes.Contains(text, []byte(starterName)) {
 			t.Errorf("%s is missing, or lacks the name: %v", f.Name(), err)
 		}
 	}
