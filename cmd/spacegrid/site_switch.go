@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,19 +10,28 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 )
 
-// switchWait is how long switch waits beyond --drain and --timeout. A host gives a switch up after half of it.
-const switchWait = time.Minute
+const (
+	// switchWait is how long switch waits beyond --drain and the default of --timeout. A host gives a switch up after half of it.
+	switchWait = time.Minute
+	// storageProbe is how long switch tries to read the backup, before it does without.
+	storageProbe = 5 * time.Second
+)
 
 func (a *app) siteSwitchCommand() *cobra.Command {
-	var drain time.Duration
+	var drain, wait time.Duration
 	c := &cobra.Command{
 		Use:   "switch SITE",
 		Short: "Make a standby the primary without losing a write; asks the primary",
 		Long: `The primary checks the standby, lets running jobs finish, refuses requests, flushes its sinks,
 and promotes the standby, which makes a cold start. The old primary then becomes a standby.
+
+The command returns when the new primary serves, if it can read the backup's storage, and
+otherwise after the promotion. Unless --timeout is given, it waits for that promotion for
+90 seconds beyond --drain.
 
 The switch goes on if this command ends, and the command can be repeated. The exit status
 is 5 if the switch was refused or given up; the primary then serves as before.`,
@@ -32,16 +42,50 @@ is 5 if the switch was refused or given up; the primary then serves as before.`,
 				return err
 			}
 			defer func() { _ = g.Close() }() // a remote handle: nothing is lost with it
-			ctx, cancel := context.WithTimeout(c.Context(), a.Flags.Timeout+drain+switchWait)
+			limit := a.Flags.Timeout
+			if !c.Flags().Changed("timeout") {
+				limit += drain + switchWait
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			if err := (manage.Sites{Grid: g}).Switch(ctx, args[0], drain); err != nil {
+			sites := manage.Sites{Grid: g}
+			def, unknown := sites.Definition(ctx) // afterwards, this site no longer answers
+			if err := sites.Switch(ctx, args[0], drain); err != nil {
 				return err
 			}
-			return a.showDone(map[string]string{"primary": args[0]}, "site "+args[0]+" is the primary; spacegrid site status shows it as promoted until it serves")
+			result := map[string]string{"primary": args[0]}
+			if unknown != nil || wait <= 0 {
+				return a.showDone(result, "site "+args[0]+" is the primary; spacegrid site status shows it as promoted until it serves")
+			}
+			if err := a.awaitSwitched(c.Context(), def.To, args[0], wait); err != nil || a.Flags.Output != cli.OutputJSON {
+				return err
+			}
+			return a.JSON(result)
 		},
 	}
+	c.Flags().DurationVar(&wait, "wait", promotionWait, "how long to wait until the site serves; 0 does not wait")
 	c.Flags().DurationVar(&drain, "drain", schedule.DefaultDrain, "how long running jobs may take to finish; those that take longer run again")
 	return c
+}
+
+// awaitSwitched waits until the site that a switch has promoted serves. Only the storage tells that, and a switch does not
+// require its credentials, so a storage that cannot be read is no error.
+func (a *app) awaitSwitched(ctx context.Context, url, name string, wait time.Duration) error {
+	probing, cancel := context.WithTimeout(ctx, storageProbe)
+	defer cancel()
+	var head repo.Head
+	r, err := a.siteRepository(probing, url)
+	if err == nil {
+		head, err = r.Head(probing)
+	}
+	if err == nil && head.Primary.Site != name {
+		err = errors.New("the backup at that URL does not name it as the primary")
+	}
+	if err != nil {
+		a.Notef("site %s is the primary, but whether it serves yet cannot be read here: %s", name, cli.Printable(err.Error()))
+		return nil
+	}
+	return a.awaitPromoted(ctx, r, &head.Primary, wait)
 }
 
 func (a *app) siteResumeCommand() *cobra.Command {

@@ -17,6 +17,8 @@ const (
 	// An equal value does not show that the write has arrived: two different sales take one from the same stock.
 	reasonEqual   = "it has been written since, with the lost value"
 	reasonDeleted = "it has been deleted or claimed since"
+	// Usually a job that has run at both sites.
+	reasonBoth    = "it has been deleted or claimed at both sites"
 	reasonClaimed = "it has been created and claimed since"
 	reasonNoSpace = "its space does not exist"
 	reasonShape   = "its space has another shape"
@@ -124,6 +126,8 @@ func (w *write) conflict(def *space.Definition, is current, now time.Time) strin
 		return reasonWritten
 	case w.Fork.endedBy(now) && (w.deletes(now) || w.Whole || !w.kind.IsStructure()):
 		return ""
+	case w.Lost == nil:
+		return reasonBoth
 	}
 	return reasonDeleted
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -146,6 +147,9 @@ func (x *pass) begin(ctx context.Context, h *Header) error {
 	}
 	if own := x.Grid.Router().State().Cluster.String(); own != h.Cluster {
 		return fmt.Errorf("tail: the file is from cluster %.64q, and this grid is %s (check --addr)", h.Cluster, own)
+	}
+	if site := seal.ParseSite(x.Grid.Router().State().Backups()); site.Seal.Phase == seal.Replaced {
+		return fmt.Errorf("tail: site %s has been replaced (name the members of site %s with --addr)", site.Name, site.Seal.To)
 	}
 	def, err := x.space(ctx, cursorSpace)
 	if err == nil {

@@ -174,7 +174,7 @@ func TestConflicts(t *testing.T) {
 		take := space.Op{Code: space.OpTake}
 		_, next, file := forked(t, func(s site) {
 			s.create(space.Definition{Name: "dropped"})
-			for _, key := range []string{"written", "equal", "deleted", "kept", "free", "gone"} {
+			for _, key := range []string{"written", "equal", "deleted", "kept", "free", "gone", "both"} {
 				s.set(d, key, "fork")
 			}
 		}, func(s site) {
@@ -184,17 +184,17 @@ func TestConflicts(t *testing.T) {
 			}
 			s.set("dropped", "in dropped", "lost")
 			s.set("new", "in new", "lost")
-			must(t, errors.Join(s.do(d, "kept", take), s.do(d, "gone", take)))
+			must(t, errors.Join(s.do(d, "kept", take), s.do(d, "gone", take), s.do(d, "both", take)))
 		})
 		for key, value := range map[string]string{"written": "new", "equal": "lost", "created": "new", "claimed": "new", "kept": "new"} {
 			next.set(d, key, value)
 		}
 		_, err := next.g.Claim(t.Context(), d, "claimed", grid.ClaimOptions{Lease: time.Hour})
-		must(t, errors.Join(err, next.do(d, "deleted", take), next.g.DropSpace(t.Context(), "dropped")))
+		must(t, errors.Join(err, next.do(d, "deleted", take), next.do(d, "both", take), next.g.DropSpace(t.Context(), "dropped")))
 		content := next.content()
 		want := map[string]string{
 			"written": reasonWritten, "equal": reasonEqual, "deleted": reasonDeleted, "created": reasonWritten, "claimed": reasonClaimed,
-			"kept": reasonWritten, "in dropped": reasonNoSpace,
+			"kept": reasonWritten, "both": reasonBoth, "in dropped": reasonNoSpace,
 		}
 		for _, r := range []Recovery{{}, {DryRun: true}, {DryRun: true, SkipConflicts: true}} {
 			_, conflicts, err := next.restore(r, bytes.NewReader(file))

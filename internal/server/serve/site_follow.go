@@ -142,7 +142,8 @@ func answerStandby(w http.ResponseWriter, r *http.Request, member *site.Standby)
 		writeStandbyMetrics(w, member)
 	default:
 		w.Header().Set("Retry-After", "1")
-		http.Error(w, "[-] primary failed: site "+member.Site+" is a standby\nnot ready", http.StatusServiceUnavailable)
+		const advice = "send requests to the primary, which spacegrid site status --from URL names"
+		http.Error(w, "[-] primary failed: site "+member.Site+" is a standby; "+advice+"\nnot ready", http.StatusServiceUnavailable)
 	}
 }
 

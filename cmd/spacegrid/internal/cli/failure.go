@@ -118,6 +118,9 @@ func (a *App) Report(c *cobra.Command, err error) {
 		hint = "name it with --addr or " + AddrVariable
 	case errors.As(err, new(*dialError)) && errors.Is(err, grid.ErrUnavailable), errors.As(err, new(*refusedError)):
 		hint = "is a member running at this address? start one with: spacegrid dev"
+		if c != nil && c.HasParent() && c.Parent().Name() == "site" {
+			hint = "a standby opens only its HTTP port, so name the members of the primary with --addr"
+		}
 	case errors.Is(err, grid.ErrUnavailable):
 		hint = "spacegrid doctor shows what is wrong, and what to do"
 	}

@@ -147,7 +147,7 @@ func (s *stage) command(ctx context.Context, sites []*site, args ...string) *exe
 	if len(sites) > 0 {
 		args = append(args, "--addr", strings.Join(addresses(sites...), ","), "--ca", s.login.CAFile, "--token-file", s.path("token"))
 	}
-	c := exec.CommandContext(ctx, binarytest.Path(s), append(args, "--timeout", "30s")...) //nolint:gosec // the program under test
+	c := exec.CommandContext(ctx, binarytest.Path(s), args...) //nolint:gosec // the program under test
 	c.Env = append(os.Environ(), environment(operator)...)
 	return c
 }
