@@ -82,7 +82,7 @@ func (c *meteredService) Submit(ctx context.Context, g GroupID, subs []Submissio
 	command := c.commands.Get().(*space.Command)
 	for i := range outs {
 		if space.DecodeCommand(command, subs[i].Command) == nil {
-			c.countCommand(&run, command, &outs[i])
+			c.countCommand(ctx, &run, command, &outs[i])
 		}
 	}
 	run.end()
@@ -90,13 +90,16 @@ func (c *meteredService) Submit(ctx context.Context, g GroupID, subs []Submissio
 	return outs
 }
 
-func (c *meteredService) countCommand(run *opRun, command *space.Command, out *Outcome) {
+func (c *meteredService) countCommand(ctx context.Context, run *opRun, command *space.Command, out *Outcome) {
 	var reply space.Reply
 	err := out.Err
 	if err == nil {
 		reply, err = space.DecodeReply(out.Reply)
 	}
 	whole := resultWord(reply.Code, err)
+	if errors.Is(err, ErrIndeterminate) && errors.Is(ctx.Err(), context.Canceled) && len(command.Ops) > 0 && command.Ops[0].Wait > 0 {
+		whole = codeWords[space.CodeCancelled] // the client goes on to cancel the wait, and so learns the outcome
+	}
 	for i := range command.Ops {
 		result := whole
 		if i < len(reply.Results) && (reply.Code == space.OK || i == reply.Failed) {
