@@ -62,7 +62,7 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 
 // CheckReader makes the checks of AddReader, or of AlterReader if the reader exists, and changes nothing.
 // It blocks until the database has answered. The notes name what the database does by itself to the rows
-// of tables that the grid owns, such as triggers and cascades.
+// of tables that the grid owns, such as triggers and cascades, and the indexes and types that an existing space lacks.
 func (g *Grid) CheckReader(ctx context.Context, name, kind, config string) (notes []string, err error) {
 	if err := g.needLevel(ctx, space.LevelOrigins, "a reader"); err != nil {
 		return nil, err

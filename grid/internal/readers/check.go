@@ -38,7 +38,7 @@ type Checked struct {
 	SinkConfig string   `json:"sink_config,omitempty"`
 	// Before holds the stored settings that an alteration was checked against.
 	Before string `json:"before,omitempty"`
-	// Notes name what the database does to rows by itself.
+	// Notes name what the database does to rows by itself, and what an existing space lacks.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -77,6 +77,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			return nil, err
 		}
 		c.Spaces, c.Notes = append(c.Spaces, space.AppendDefinition(nil, &def)), append(c.Notes, d.Notes...)
+		if have, exists := m.router.State().Space(t.Space); exists && have.Source.Number == 0 {
+			c.Notes = append(c.Notes, keptDefinition(have, &def)...)
+		}
 	}
 	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {
 		if c.SinkKind, c.SinkConfig, err = m.Kinds[q.Kind].WriteBack(config); err != nil {
