@@ -23,8 +23,8 @@ entry may also be a structure, or a job that waits for its time. A job that is r
 is refused.
 
 Each key is deleted by itself, so one that fails does not keep the others. The exit status
-is 3 if a key has no entry. To delete by a condition use take, and for all entries space
-clear.`,
+is 3 if keys have no entry and nothing else has failed. To delete by a condition use take,
+and for all entries space clear.`,
 		Example: `  spacegrid delete seats A1 A2`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -33,7 +33,8 @@ clear.`,
 				if err != nil {
 					return err
 				}
-				deleted, failed := deleteKeys(ctx, g, &def, args[1:])
+				deleted, failures := deleteKeys(ctx, g, &def, args[1:])
+				failed := a.reportEach(c, failures)
 				if len(deleted) == 0 {
 					return failed
 				}
@@ -47,17 +48,32 @@ clear.`,
 	}
 }
 
+// reportEach reports errors, and returns an exit status for them. That of a missing key gives way to any other, because scripts
+// take it to mean that the entry is gone.
+func (a *app) reportEach(c *cobra.Command, failures []error) error {
+	if len(failures) == 0 {
+		return nil
+	}
+	status := cli.ExitNotFound
+	for _, err := range failures {
+		if a.Report(c, err); status == cli.ExitNotFound {
+			status = cli.ExitCode(err)
+		}
+	}
+	return cli.Exit(status)
+}
+
 // deleteKeys returns the keys whose deletion is committed, and an error for each of the others.
-func deleteKeys(ctx context.Context, g *grid.Grid, def *space.Definition, keys []string) (deleted []shownKey, failed error) {
+func deleteKeys(ctx context.Context, g *grid.Grid, def *space.Definition, keys []string) (deleted []shownKey, failures []error) {
 	b := g.NewBatch()
 	for _, key := range keys {
 		b.Do(space.Op{Code: space.OpTake, Space: def.ID, Key: []byte(key)})
 	}
 	if err := g.Run(ctx, b); err != nil {
-		return nil, fmt.Errorf("some of the keys may have been deleted, and the command can be repeated: %w", err)
+		return nil, []error{fmt.Errorf("some of the keys may have been deleted, and the command can be repeated: %w", err)}
 	}
 	if err := g.Sync(ctx); err != nil { // in an eventual space, the deletions are only local so far
-		return nil, fmt.Errorf("the deletions may not be committed, and the command can be repeated: %w", err)
+		return nil, []error{fmt.Errorf("the deletions may not be committed, and the command can be repeated: %w", err)}
 	}
 	for i, key := range keys {
 		_, err := b.Result(i)
@@ -65,12 +81,12 @@ func deleteKeys(ctx context.Context, g *grid.Grid, def *space.Definition, keys [
 			err = cancelJob(ctx, g, def.Name, key)
 		}
 		if err != nil {
-			failed = errors.Join(failed, keyError(def.Name, key, err))
+			failures = append(failures, keyError(def.Name, key, err))
 			continue
 		}
 		deleted = append(deleted, shownKey(key))
 	}
-	return deleted, failed
+	return deleted, failures
 }
 
 // cancelJob removes an entry that is delayed, which a delete does not find.

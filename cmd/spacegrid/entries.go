@@ -109,8 +109,9 @@ func (a *app) writeCommand() *cobra.Command {
 	var ifVersion uint64
 	var condition conditionFlags
 	c := &cobra.Command{
-		Use:   "write SPACE [KEY] VALUE",
-		Short: "Write an entry",
+		Use:        "write SPACE [KEY] VALUE",
+		SuggestFor: []string{"set", "put", "insert"},
+		Short:      "Write an entry",
 		Long: `Write an entry. VALUE is a JSON object for a space of fields, or text for a space of
 bytes; - reads it from standard input. Without KEY, the key is taken from the space's
 key field, prefixed with the routing field as a {tag} if the space has one. If the
@@ -195,10 +196,11 @@ func keyFrom(def *space.Definition, value []byte, kind grid.Kind) ([]byte, error
 func (a *app) readCommand() *cobra.Command {
 	var local, elements bool
 	c := &cobra.Command{
-		Use:     "read SPACE KEY...",
-		Short:   "Read entries by key",
-		Example: `  spacegrid read seats A1`,
-		Args:    cobra.MinimumNArgs(2),
+		Use:        "read SPACE KEY...",
+		SuggestFor: []string{"get"},
+		Short:      "Read entries by key",
+		Example:    `  spacegrid read seats A1`,
+		Args:       cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case elements && (local || len(args) > 2):

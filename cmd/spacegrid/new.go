@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"os"
@@ -51,6 +52,9 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 				return fmt.Errorf("nothing was written: %w", err)
 			}
 			a.Notef("wrote %s, with Spacegrid %s", dir, describeSource(from))
+			if work, _ := gotool.Run(c.Context(), dir, nil, "env", "GOWORK"); bytes.HasSuffix(bytes.TrimSpace(work), []byte("go.work")) {
+				a.Notef("it is in a workspace, so first run: go work use %s", dir)
+			}
 			a.Notef("run it with: spacegrid dev %s", dir)
 			return nil
 		},

@@ -348,9 +348,10 @@ func (a *app) spaceDescribeCommand() *cobra.Command {
 func (a *app) spaceDropCommand() *cobra.Command {
 	var yes, force bool
 	c := &cobra.Command{
-		Use:   "drop NAME --yes",
-		Short: "Drop a space with all its entries",
-		Args:  cobra.ExactArgs(1),
+		Use:        "drop NAME --yes",
+		SuggestFor: []string{"delete", "remove", "rm"},
+		Short:      "Drop a space with all its entries",
+		Args:       cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
 				return cli.Usagef("dropping %q removes all its entries for good: repeat with --yes", args[0])

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/spaceclear"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
 func (a *app) spaceClearCommand() *cobra.Command {
@@ -31,7 +34,8 @@ has no time limit unless you give --timeout.
 Watches and sinks get every removal, with the cause "cleared"; waiting jobs and the entries
 of a space with an archive have the cause "deleted". A PostgreSQL sink follows its
 delete_on: by default it deletes the rows in tables that it has created, and keeps those
-of cleared entries in existing tables. The space of a reader is refused.`,
+of cleared entries in existing tables. If the cause "deleted" would delete such rows, the
+command refuses. It also refuses the space of a reader.`,
 		Example: `  spacegrid space clear carts --yes`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -58,8 +62,17 @@ func (a *app) clearSpace(ctx context.Context, g *grid.Grid, def *space.Definitio
 	if err := spaceclear.Check(def); err != nil {
 		return err
 	}
+	for _, s := range g.Sinks() {
+		if (s.Spaces == nil || slices.Contains(s.Spaces, def.Name)) && sinkkinds.TellsClearFromDelete(s.Kind, s.Config, def.Name) {
+			if err := spaceclear.CheckCause(ctx, g, def, s.Name); err != nil {
+				return err
+			}
+		}
+	}
 	o, err := spaceclear.Clear(ctx, g, def)
-	if err != nil {
+	if access.Refused(err) && o.Removed == 0 {
+		return fmt.Errorf("nothing was removed: %w", err)
+	} else if err != nil {
 		return fmt.Errorf("space %q is not cleared, and at least %d of its entries were removed: %w", def.Name, o.Removed, err)
 	}
 	t := &cli.Table{Header: []string{"REMOVED", "CLAIMED", "LEFT"}}

@@ -54,12 +54,33 @@ func Check(def *space.Definition) error {
 	}
 }
 
-// Clear removes the entries of a space, including structures, archived entries and jobs that wait. It blocks until it
-// is done or ctx ends. It fails as [Check] does. After any other error, Removed is a lower bound, and the call can be repeated.
-func Clear(ctx context.Context, g *grid.Grid, def *space.Definition) (Outcome, error) {
-	if err := Check(def); err != nil {
-		return Outcome{}, err
+// CheckCause is for a space whose sink treats a cleared entry otherwise than a deleted one, as that of an existing table does. It
+// refuses if Clear would have to delete entries by key, which are waiting jobs and all of a space with an archive. It blocks for a
+// read of the jobs.
+func CheckCause(ctx context.Context, g *grid.Grid, def *space.Definition, sink string) error {
+	refuse := func(has string) error {
+		return &space.Error{
+			Code:   space.CodeConflict,
+			Detail: fmt.Sprintf("nothing was removed: space %q has %s, so its entries can only be deleted, and sink %s may then delete rows that a clear keeps", def.Name, has, sink),
+			Hint:   "if the rows may go, use spacegrid delete or take; to keep them, first run spacegrid sink remove " + sink,
+		}
 	}
+	switch {
+	case def.Archives():
+		return refuse("an archive")
+	case def.Mode == space.Eventual:
+		return nil
+	}
+	q, err := jobs.Open(ctx, g, def.Name)
+	if err != nil {
+		return err
+	}
+	return q.EachHidden(ctx, func(*jobs.Hidden) error { return refuse("jobs that wait or run") })
+}
+
+// Clear removes the entries of a space, including structures, archived entries and jobs that wait. It blocks until it
+// is done or ctx ends. Call [Check] and [CheckCause] first. After an error, Removed is a lower bound, and the call can be repeated.
+func Clear(ctx context.Context, g *grid.Grid, def *space.Definition) (Outcome, error) {
 	c := &clearing{g: g, def: def}
 	var o Outcome
 	var err error

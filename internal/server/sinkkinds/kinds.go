@@ -77,6 +77,18 @@ func UsesExistingTables(kind, config string) bool {
 	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing || m.DeleteOn != nil })
 }
 
+// TellsClearFromDelete reports whether a sink may keep the row of a cleared entry of a space, and delete that of a deleted one.
+// Settings that do not read count as such, because a grid hides them from most users.
+func TellsClearFromDelete(kind, config, spaceName string) bool {
+	if kind != Postgres {
+		return false
+	}
+	s, err := parsePostgres(config)
+	return err != nil || slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool {
+		return m.Space == spaceName && (m.Existing && m.DeleteOn == nil || slices.Contains(m.DeleteOn, "delete") && !slices.Contains(m.DeleteOn, "clear"))
+	})
+}
+
 // decodeSettings reads the one document of a sink's settings. A name that means
 // nothing is an error.
 func decodeSettings(text string, into any) error {

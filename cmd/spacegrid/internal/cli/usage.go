@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,11 +32,32 @@ func ExplainArgs(c *cobra.Command) {
 		case !c.HasSubCommands() || len(args) == 0:
 			return Usagef("wrong number of arguments (%d); usage: %s", len(args), c.UseLine())
 		}
-		if like := c.SuggestionsFor(args[0]); len(like) > 0 {
+		if like := suggestions(c, args[0]); len(like) > 0 {
 			return Usagef("%w: did you mean %s?", err, strings.Join(like, " or "))
 		}
 		return err
 	}
+}
+
+// suggestions returns what may be meant by an unknown subcommand of c. A word that a command has in SuggestFor, or that names a
+// command one level down, beats one with a similar spelling.
+func suggestions(c *cobra.Command, word string) []string {
+	var named, below []string
+	for _, sub := range c.Commands() {
+		if slices.Contains(sub.SuggestFor, word) {
+			named = append(named, sub.Name())
+		}
+		if slices.ContainsFunc(sub.Commands(), func(x *cobra.Command) bool { return x.Name() == word }) {
+			below = append(below, sub.Name()+" "+word)
+		}
+	}
+	if plural, _, _ := c.Root().Find([]string{c.Name() + "s"}); word == "list" && plural != nil && plural.HasParent() {
+		named = append(named, plural.CommandPath())
+	}
+	if exact := slices.Concat(named, below); len(exact) > 0 {
+		return exact
+	}
+	return c.SuggestionsFor(word)
 }
 
 // helpFor returns the command line that shows the help of a command.

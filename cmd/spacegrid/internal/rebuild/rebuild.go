@@ -42,10 +42,11 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	l.notef("building %s; the first build also compiles Spacegrid", c.Dir)
+	l.built = seen
 	l.rebuild(ctx, true)
 	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()
-	for built := seen; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -59,8 +60,8 @@ func Run(ctx context.Context, c Config) error {
 			if seen, err = scan(c.Dir, c.Ignore); err != nil {
 				return err
 			}
-			if changed := seen.firstChange(built); changed != "" && seen.firstChange(before) == "" {
-				built = seen
+			if changed := seen.firstChange(l.built); changed != "" && seen.firstChange(before) == "" {
+				l.built = seen
 				l.onChange(ctx, changed)
 			}
 		}
@@ -70,6 +71,7 @@ func Run(ctx context.Context, c Config) error {
 // loop is the state of one Run.
 type loop struct {
 	Config
+	built   files  // as they were when the last build began
 	running *child // nil if there is none
 	hash    string // of the program that was started last
 	failure string // of the last build
@@ -91,7 +93,10 @@ func (l *loop) rebuild(ctx context.Context, retry bool) {
 		return
 	}
 	if err != nil {
-		l.reportFailure(err, retry)
+		// A build that has seen half of a later save is repeated anyway.
+		if now, _ := scan(l.Dir, l.Ignore); !strings.HasSuffix(now.firstChange(l.built), ".go") {
+			l.reportFailure(err, retry)
+		}
 		return
 	}
 	recovered := l.failure != ""

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 )
 
 const (
@@ -33,6 +34,9 @@ var starter embed.FS
 
 // Name returns the name of the application in a directory, or an error that wraps [ErrName].
 func Name(dir string) (string, error) {
+	if dir == "" {
+		return "", ErrName
+	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
@@ -44,7 +48,7 @@ func Name(dir string) (string, error) {
 	return name, nil
 }
 
-// Create writes an application into a directory that is absent or empty. It blocks while the go command downloads the
+// Create writes an application into a directory that is absent, or empty apart from .git. It blocks while the go command downloads the
 // modules that the application needs. After an error, the directory is as it was.
 func Create(ctx context.Context, dir string, from Source) (err error) {
 	name, err := Name(dir)
@@ -68,7 +72,11 @@ func Create(ctx context.Context, dir string, from Source) (err error) {
 
 // claim makes sure that dir is an empty directory, and returns what restores its present state.
 func claim(dir string) (undo func() error, _ error) {
-	switch entries, err := os.ReadDir(dir); {
+	list := func() ([]fs.DirEntry, error) {
+		entries, err := os.ReadDir(dir)
+		return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == ".git" }), err
+	}
+	switch entries, err := list(); {
 	case errors.Is(err, fs.ErrNotExist):
 		return func() error { return os.RemoveAll(dir) }, os.MkdirAll(dir, 0o755)
 	case err != nil:
@@ -77,7 +85,7 @@ func claim(dir string) (undo func() error, _ error) {
 		return nil, fmt.Errorf("%s is not empty: choose another name", dir)
 	}
 	return func() error {
-		entries, err := os.ReadDir(dir)
+		entries, err := list()
 		for _, e := range entries {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}

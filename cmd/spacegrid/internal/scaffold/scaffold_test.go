@@ -93,3 +93,21 @@ func TestCreateUndoes(t *testing.T) {
 		}
 	}
 }
+
+// A new repository counts as empty, and outlives a failure.
+func TestClaimKeepsARepository(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, ".git"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	undo, err := claim(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(writeFiles(dir, "shop"), undo()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != ".git" {
+		t.Errorf("%v is left: %v", left, err)
+	}
+}
