@@ -2,6 +2,9 @@
 // state machine. It starts no goroutine, reads no clock, does no I/O and takes
 // no lock; time, identities and definitions arrive inside commands.
 //
+// Applications need only the names that the APIs of grid and datapump use, such
+// as [Definition], [Change] and the errors. The rest is for package grid/cluster.
+//
 // A reader meets five things:
 //
 //   - [Partition]: all that one partition holds. [Partition.Apply] changes it,

@@ -249,6 +249,8 @@ func reinstallAndRecover(t *testing.T) {
 	r := newRelease(t, "recover")
 	r.install(t, chart, "")
 	r.run(t, "spacegrid write default greeting hello; helm uninstall spacegrid --wait --cascade foreground")
+	// Helm can return while the StatefulSet still has its finalizer. An installation would adopt it, and lose it.
+	r.run(t, "kubectl wait --for=delete statefulset/spacegrid --timeout 5m")
 	r.install(t, chart, "")
 	r.run(t, read+"; kubectl delete pvc/data-spacegrid-{1,2} pod/spacegrid-{1,2}")
 	r.await(t, "spacegrid recover --accept-loss")
