@@ -82,10 +82,20 @@ func (a *app) promote(ctx context.Context, r *repo.Repository, name string, f *p
 	if _, lost := errors.AsType[*repo.ReplacedError](err); lost {
 		return head, &space.Error{Code: space.CodeConflict, Detail: err.Error() + "; nothing was changed", Hint: "spacegrid site status shows the sites"}
 	}
+	if errors.Is(err, repo.ErrRemoved) {
+		return head, &space.Error{Code: space.CodeConflict, Detail: err.Error() + "; nothing was changed"}
+	}
 	if err != nil {
 		return head, fmt.Errorf("the promotion may have taken effect, so repeat it: %w", err)
 	}
 	p := &head.Primary
+	// This is no repetition, but the wrong name, if the site was never promoted or has fallen silent since.
+	if status.Primary == name && (p.Promotion.From == "" || head.Begun() && status.StoredLagSeconds > site.BehindAfter.Seconds()) {
+		return head, &space.Error{
+			Code: space.CodeConflict, Hint: "to fail over, name a standby; spacegrid site status shows them",
+			Detail: fmt.Sprintf("site %s is the primary already, and last stored its writes %s ago; nothing was changed", name, formatLag(status.StoredLagSeconds)),
+		}
+	}
 	return head, a.showPromotion(&promotionView{Site: name, Generation: p.Generation, Until: cmp.Or(p.Promotion.Until, p.Until), Promoted: true})
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,7 +83,7 @@ func (a *app) awaitSwitched(ctx context.Context, url, name string, wait time.Dur
 		err = errors.New("the backup at that URL does not name it as the primary")
 	}
 	if err != nil {
-		a.Notef("site %s is the primary, but whether it serves yet cannot be read here: %s", name, cli.Printable(err.Error()))
+		a.Notef("site %s is the primary, but whether it serves yet cannot be read here: %s", name, cli.Printable(strings.TrimPrefix(err.Error(), "--from: ")))
 		return nil
 	}
 	return a.awaitPromoted(ctx, r, &head.Primary, wait)

@@ -30,7 +30,8 @@ const (
 	noSpace space.ID = math.MaxUint32
 )
 
-var errEmptyStorage = errors.New("the storage is empty, although this site has written to it (mount its volume; if it is gone for good, remove the backup and add it again)")
+var errEmptyStorage = errors.New("the storage is empty, although this site has written to it " +
+	"(mount its volume; if it is gone for good, run spacegrid site resume --force, remove the backup and add it again)")
 
 // attempt writes a backup from the head of its log until the first error. One goroutine owns it. Beside that
 // run the stream of changes, and one job at a time: a snapshot, an audit, or the deletion of what has been pruned.
@@ -105,7 +106,7 @@ func (a *attempt) open(ctx context.Context) (err error) {
 		return &connector.SupersededError{Term: head.Term}
 	}
 	known := a.current().spans
-	if a.def.MaxLag > 0 && head.Number == 0 && len(known) > 0 {
+	if a.def.MaxLag > 0 && head.Number == 0 { // see beginLog
 		return errEmptyStorage
 	}
 	a.update(func(p *progress) { p.spans, p.loss = head.Spans, head.Loss })
@@ -115,19 +116,35 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	if n := len(known); n > 0 && known[n-1].Last > head.Number {
 		a.noteLoss(head.Spans, "the newest log object")
 	}
-	switch {
-	case head.Spans.Open() == nil:
-		at, _, err := a.cut(ctx)
-		if err != nil {
-			return err
-		}
-		a.writer.Begin(at)
-	case len(head.Seqs) != len(a.router.State().Table):
-		return errNewHistory
+	if err := a.position(ctx); err != nil {
+		return err
 	}
 	a.changes = follow(ctx, a.router, a.writer, &a.running)
 	if a.def.Site != "" {
 		a.running.Go(func() { a.driveSwitch(ctx) })
+	}
+	return nil
+}
+
+// position opens a span at the present, or checks that the grid continues the open one. A grid that was started from an older
+// copy of its disks uses the numbers of stored changes again, and a stream from the log's positions would skip those.
+func (a *attempt) position(ctx context.Context) error {
+	now, _, err := a.cut(ctx)
+	if err != nil {
+		return err
+	}
+	if a.writer.Catalog().Open() == nil {
+		a.writer.Begin(now)
+		return nil
+	}
+	stored := a.writer.Positions()
+	if len(stored) != len(now) {
+		return errNewHistory
+	}
+	for p := range stored {
+		if now[p].History == stored[p].History && now[p].Seq < stored[p].Seq {
+			return errRolledBack
+		}
 	}
 	return nil
 }
@@ -140,7 +157,7 @@ func (a *attempt) primaryAfter(head *repo.Head) (p repo.Primary) {
 	if head.Primary.Generation == a.def.Generation {
 		p = head.Primary
 	}
-	p.Site, p.Generation, p.MaxLag = a.def.Site, a.def.Generation, a.def.MaxLag
+	p.Site, p.Generation, p.MaxLag, p.Removed = a.def.Site, a.def.Generation, a.def.MaxLag, false
 	return p
 }
 
@@ -222,7 +239,7 @@ func (a *attempt) mark(ctx context.Context) error {
 // checkMounted keeps a site with a MaxLag from storing into the empty mount point of a lost volume. That would renew its lease,
 // although it could not see a promotion.
 func (a *attempt) checkMounted(ctx context.Context) error {
-	if a.def.MaxLag == 0 || len(a.current().spans) == 0 {
+	if a.def.MaxLag == 0 {
 		return nil
 	}
 	written, err := a.repository.HasLog(ctx)

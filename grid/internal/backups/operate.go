@@ -92,8 +92,10 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 		q.Name = q.Definition.Name
 	}
 	i := named(all, q.Name)
+	var old schedule.Definition
 	if i >= 0 {
-		err = m.checkSiteEdit(ctx, &all[i], q)
+		old = all[i]
+		err = m.checkSiteEdit(ctx, &old, q)
 	}
 	switch {
 	case err != nil:
@@ -116,7 +118,10 @@ func (m *Manager) edit(ctx context.Context, q *schedule.Request) (err error) {
 	if err != nil {
 		return invalid(err)
 	}
-	return m.Node.SetBackups(ctx, before, text)
+	if err := m.Node.SetBackups(ctx, before, text); err != nil || q.Do != schedule.DoRemove || old.Site == "" {
+		return err
+	}
+	return m.noteRemoved(ctx, &old)
 }
 
 // add returns the definitions with one more, or with other settings for one. It checks a new URL.
@@ -136,11 +141,15 @@ func (m *Manager) add(ctx context.Context, all []schedule.Definition, def schedu
 	if err := m.keepSite(ctx, all, &old, &def); err != nil {
 		return nil, err
 	}
-	if all[i] = def; def.To == old.To && def.Site == old.Site {
-		return all, nil
+	if all[i] = def; def.To != old.To || def.Site != old.Site {
+		if _, err := m.check(ctx, &def, false); err != nil {
+			return nil, err
+		}
 	}
-	_, err := m.check(ctx, &def, false)
-	return all, err
+	if def.MaxLag > 0 && old.MaxLag == 0 {
+		return all, m.beginLog(ctx, &def)
+	}
+	return all, nil
 }
 
 // check tests a backup's storage from every member that answers. It returns the other cluster whose backup

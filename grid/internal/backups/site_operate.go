@@ -210,7 +210,10 @@ func (m *Manager) checkSiteEdit(ctx context.Context, old *schedule.Definition, q
 	case old.Seal.Phase != "":
 		return conflictf("wait for it, or give it up with spacegrid site resume", "a switch to site %s is under way", old.Seal.To)
 	case q.Do == schedule.DoPause:
-		return conflictf("to do without standby sites, remove it", "standby sites follow backup %s, and a paused backup would not notice a promotion", old.Name)
+		return conflictf("to do without standby sites, stop them, run spacegrid site forget, and remove it", "standby sites follow backup %s, and a paused backup would not notice a promotion", old.Name)
+	case liftsMaxLag(old, q) && m.gate.State().Refusal(seal.Request) != nil:
+		return conflictf("if no other site has been promoted, run spacegrid site resume --force first",
+			"site %s refuses requests, and would serve without its --max-lag although another site may be the primary", old.Site)
 	case q.Do == schedule.DoRemove:
 		return m.checkNoStandby(ctx, old)
 	case q.Do != schedule.DoAdd || q.Definition.To == old.To:
@@ -222,6 +225,37 @@ func (m *Manager) checkSiteEdit(ctx context.Context, old *schedule.Definition, q
 		return conflictf("stop the standby sites, remove the backup and add it again", "standby sites follow backup %s in %s", old.Name, before.Place)
 	}
 	return nil
+}
+
+func liftsMaxLag(old *schedule.Definition, q *schedule.Request) bool {
+	return old.MaxLag > 0 && (q.Do == schedule.DoRemove || q.Do == schedule.DoAdd && q.Definition.MaxLag == 0)
+}
+
+// beginLog writes a first log object before a backup gets a MaxLag. An empty storage is then always the wrong one, such as the
+// mount point of a lost volume, also for a host that has just started.
+func (m *Manager) beginLog(ctx context.Context, def *schedule.Definition) error {
+	r, err := m.open(def.To)
+	if err != nil {
+		return err
+	}
+	return r.BeginLog(ctx, m.router.State().Cluster.String(), repo.Primary{Site: def.Site, Generation: def.Generation})
+}
+
+// noteRemoved keeps standbys from being promoted after their site has removed the backup, and so would not notice.
+func (m *Manager) noteRemoved(ctx context.Context, def *schedule.Definition) error {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	r, err := m.open(def.To)
+	if err == nil {
+		err = r.NoteRemoved(ctx, m.tail(def))
+	}
+	if err == nil {
+		return nil
+	}
+	return &space.Error{
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("backup %s is removed, but its storage does not say so: %v", def.Name, err),
+		Hint: "a site that is promoted from it would serve beside this one, so delete its objects",
+	}
 }
 
 // checkNoStandby refuses to remove a backup while a site could be promoted from it, which this one would then not notice.
@@ -237,7 +271,7 @@ func (m *Manager) checkNoStandby(ctx context.Context, def *schedule.Definition) 
 	}
 	for i := range sites.Sites {
 		if s := &sites.Sites[i]; s.Role == site.RoleStandby {
-			return conflictf("stop its members, and run spacegrid site forget "+s.Name, "site %s follows backup %s, and this site would not notice its promotion", s.Name, def.Name)
+			return conflictf("stop its members, and run spacegrid site forget "+s.Name+" --from URL", "site %s follows backup %s, and this site would not notice its promotion", s.Name, def.Name)
 		}
 	}
 	return nil

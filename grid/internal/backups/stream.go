@@ -29,6 +29,7 @@ type gapError string
 const (
 	errTrimmed    gapError = "changes were trimmed before they could be written"
 	errNewHistory gapError = "the grid was restored or has made a cold start"
+	errRolledBack gapError = "the grid lacks changes that the backup has, so it was started from an older copy of its disks"
 )
 
 func (e gapError) Error() string { return "a span has ended: " + string(e) }

@@ -21,6 +21,9 @@ const maxFailovers = 16
 // ErrNoSite means that a backup was added without a site, so its grid would not notice a promotion.
 var ErrNoSite = errors.New("backup: the backup has no site (at the primary, repeat spacegrid backup add with --site NAME)")
 
+// ErrRemoved means that the primary has removed the backup, and so would not notice a promotion.
+var ErrRemoved = errors.New("backup: the primary has removed this backup, and would serve on beside a promoted site (add it again there; if that site is gone, use --restore-from)")
+
 // Primary names the site that may write the log, and serve clients. It is zero for a backup without sites.
 type Primary struct {
 	Site string `json:"site"`
@@ -37,6 +40,8 @@ type Primary struct {
 	Until time.Time `json:"until,omitzero"`
 	// Level is that of the grid.
 	Level space.Level `json:"level,omitempty"`
+	// Removed says that the site no longer has the backup.
+	Removed bool `json:"removed,omitempty"`
 }
 
 // Failovers returns the last unplanned promotions, oldest first.
@@ -95,6 +100,8 @@ func (r *Repository) Promote(ctx context.Context, site string, generation uint64
 			return head, fmt.Errorf("%w in %s (check the URL)", ErrNoBackup, r.Place)
 		case now.Site == "":
 			return head, ErrNoSite
+		case now.Removed:
+			return head, ErrRemoved
 		case now.Site == site && now.Generation <= generation+1:
 			return head, nil
 		case now.Generation != generation:
@@ -103,6 +110,35 @@ func (r *Repository) Promote(ctx context.Context, site string, generation uint64
 		w := r.Append(head, head.Cluster, head.Term)
 		if err = w.Promote(ctx, site, false); !errors.Is(err, fs.ErrExist) || try == promoteTries {
 			return w.head, err
+		}
+	}
+}
+
+// BeginLog writes an object without a span if the log is empty.
+func (r *Repository) BeginLog(ctx context.Context, cluster string, p Primary) error {
+	if written, err := r.HasLog(ctx); err != nil || written {
+		return err
+	}
+	if err := r.Append(Head{Primary: p}, cluster, 0).commit(ctx, nil); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// NoteRemoved sets Removed for a generation of a cluster, with a term that stops its last writer. It does nothing to a log that is
+// not that cluster's, and returns a *ReplacedError if a promotion has come first.
+func (r *Repository) NoteRemoved(ctx context.Context, of TailID) error {
+	for try := 1; ; try++ {
+		head, err := r.Head(ctx)
+		switch {
+		case err != nil, head.Cluster != of.Cluster, head.Primary.Site == "":
+			return err
+		case head.Primary.Generation > of.Generation:
+			return &ReplacedError{head.Primary}
+		}
+		head.Primary.Removed = true
+		if err := r.Append(head, head.Cluster, head.Term+1).commit(ctx, nil); !errors.Is(err, fs.ErrExist) || try == promoteTries {
+			return err
 		}
 	}
 }

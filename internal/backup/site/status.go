@@ -139,10 +139,20 @@ func standbyOf(p *repo.Primary, reports []repo.Progress, now time.Time) Site {
 	})
 	newest := slices.MaxFunc(reports, func(a, b repo.Progress) int { return a.At.Compare(b.At) })
 	s := Site{Name: newest.Site, Role: RoleStandby, Generation: newest.Generation, Members: len(live), Expect: newest.Expect, Level: newest.Level}
+	for i := range live { // a member that joined later may have been given none
+		s.Expect = max(s.Expect, live[i].Expect)
+	}
 	if s.Members == 0 {
 		live, s.Blocks = reports, []string{"no member has reported since " + newest.At.UTC().Format(repo.TimeFormat)}
 	} else if s.Members < s.Expect {
 		live, s.Blocks = reports, []string{fmt.Sprintf("only %d of the %d members that it needs report", s.Members, s.Expect)}
+	}
+	if s.Expect > 0 && s.Members >= 2*s.Expect {
+		s.Blocks = append(s.Blocks, fmt.Sprintf("its %d members could form two clusters of %d, which would both serve "+
+			"(give each cluster its own --site, or raise --expect)", s.Members, s.Expect))
+	}
+	if p.Removed {
+		s.Blocks = append(s.Blocks, "the primary has removed the backup")
 	}
 	lag, complete := time.Duration(0), true
 	for i := range live {

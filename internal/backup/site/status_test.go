@@ -45,3 +45,14 @@ func TestSummarize(t *testing.T) {
 		}
 	}
 }
+
+// A copied configuration makes two grids of one name, which a promotion would both start.
+func TestTwoGridsOfOneNameBlockAPromotion(t *testing.T) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for expect, blocked := range map[int]bool{1: true, 2: false} {
+		reports := []repo.Progress{{Site: "west", Member: "a", At: now, Applied: now, Expect: expect}, {Site: "west", Member: "b", At: now, Applied: now, Expect: 1}}
+		if blocks := site.Summarize(&repo.Primary{Site: "east", Until: now}, reports, now).BlocksPromotion("west"); (len(blocks) > 0) != blocked {
+			t.Errorf("two members, and --expect %d: %q", expect, blocks)
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (s *State) Refusal(u Use) *Error {
 	case !s.Confirmed:
 		return &Error{s.says("has not read its backup since it started, so another site may be the primary"), restoreStorage, false}
 	case s.MaxLag > 0 && !s.Forced && time.Since(s.stored) >= s.lagLimit():
-		return &Error{s.says("has stored nothing in its backup for %s, which is its --max-lag", s.MaxLag), restoreStorage, false}
+		return &Error{s.says("has stored nothing in its backup for %s, which is its --max-lag", s.lagLimit()), restoreStorage, false}
 	case phase == Draining && u == Claim:
 		return &Error{s.says("hands out no jobs before a switch to site %s", s.Seal.To), "repeat it shortly", false}
 	}

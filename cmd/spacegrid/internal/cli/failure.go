@@ -119,7 +119,7 @@ func (a *App) Report(c *cobra.Command, err error) {
 	case errors.As(err, new(*dialError)) && errors.Is(err, grid.ErrUnavailable), errors.As(err, new(*refusedError)):
 		hint = "is a member running at this address? start one with: spacegrid dev"
 		if c != nil && c.HasParent() && c.Parent().Name() == "site" {
-			hint = "a standby opens only its HTTP port, so name the members of the primary with --addr"
+			hint = "a standby opens only its HTTP port; spacegrid site status --from URL shows the primary, whose members --addr must name"
 		}
 	case errors.Is(err, grid.ErrUnavailable):
 		hint = "spacegrid doctor shows what is wrong, and what to do"
