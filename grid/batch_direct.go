@@ -17,8 +17,10 @@ func (b *Batch) runDirectly(ctx context.Context, node *cluster.Node) bool {
 	defer b.direct.Close()
 	call := sampleCall(ctx, &node.Monitor().Embedded)
 	b.prefetch()
+	direct := true // until the first read that cannot be, since a later one must not see an earlier state
 	for i := range b.lookups {
-		if l := &b.lookups[i]; !b.direct.Get(&l.Get, &l.Found) {
+		l := &b.lookups[i]
+		if direct = direct && b.direct.Get(&l.Get, &l.Found); !direct {
 			b.outbox.addLookup(b, l)
 		}
 	}

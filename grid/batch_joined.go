@@ -133,7 +133,7 @@ func (b *Batch) readRound(ctx context.Context, lookups []cluster.Lookup) {
 	}
 	for i := range lookups {
 		l := &lookups[i]
-		if l.Err = nil; !direct || !b.direct.Get(&l.Get, &l.Found) {
+		if l.Err = nil; !direct || len(remote) > 0 || !b.direct.Get(&l.Get, &l.Found) { // in order
 			remote = append(remote, l)
 		}
 	}

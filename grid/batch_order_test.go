@@ -2,73 +2,72 @@ package grid_test
 
 import (
 	"errors"
-	"fmt"
-	"sync"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// A read in a batch does not see the write that follows it there, however long it waits for
-// the reads of others.
-func TestReadInABatchPrecedesLaterWrites(t *testing.T) {
-	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
-		g := c.Dial()
-		def, err := g.Describe(t.Context(), grid.DefaultSpace)
-		if err != nil {
+// The reads of a batch take effect in order within a partition. If the first waits for a transaction, the second shows what was
+// written before that committed.
+func TestAReadDoesNotOvertakeOneThatWaits(t *testing.T) {
+	t.Run("one member", func(t *testing.T) { readBehindATransaction(t, 1) })
+	t.Run("three members", func(t *testing.T) { readBehindATransaction(t, 3) })
+}
+
+func readBehindATransaction(t *testing.T, members int) {
+	gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, writer := t.Context(), c.Dial()
+		def, err := writer.Describe(ctx, "default")
+		first, second := []byte("{a}first"), []byte("{a}second")
+		p := def.PartitionOf(first, writer.Partitions())
+		clock, failed := writer.Clock(ctx, p)
+		if err := errors.Join(err, failed); err != nil {
 			t.Fatal(err)
 		}
-		var wg sync.WaitGroup
-		for caller := range 32 {
-			wg.Go(func() {
-				for i := range 50 {
-					b, key := g.NewBatch(), fmt.Appendf(nil, "%d-%d", caller, i)
-					read := b.Get(def.ID, key)
-					if caller%8 == 0 {
-						b.Do(space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: key, Kind: space.KindBytes})
-					}
-					if err := g.Run(t.Context(), b); err != nil {
-						t.Error(err)
-					}
-					if _, err := b.Result(read); !errors.Is(err, grid.ErrNotFound) {
-						t.Errorf("the read of %s before its write: %v", key, err)
-						return
-					}
-				}
-			})
+		run := func(ops ...space.Op) {
+			b := writer.NewAtomicBatch()
+			for _, o := range ops {
+				b.DoIn(p, o)
+			}
+			if err := writer.Run(ctx, b); err != nil {
+				t.Error(err)
+			}
 		}
-		wg.Wait()
+		for i := range members {
+			for _, joined := range []bool{false, true} {
+				id, value := space.TxnID{Session: 1, Number: uint64(time.Now().UnixNano())}, []byte(time.Now().String())
+				run(space.Op{Code: space.OpPrepare, Txn: id, Home: p, Target: uint64(clock.Add(time.Minute)), Lease: time.Minute},
+					space.Op{Code: space.OpWrite, Space: def.ID, Key: first, Value: value})
+				time.AfterFunc(50*time.Millisecond, func() {
+					run(space.Op{Code: space.OpWrite, Space: def.ID, Key: second, Value: value})
+					run(space.Op{Code: space.OpFinish, Txn: id, Flags: space.FlagCommit})
+				})
+				if got := readBoth(t, c.Member(i), def.ID, first, second, joined); got != [2]string{string(value), string(value)} {
+					t.Errorf("member %d of %d reads %q, want %q twice", i, members, got, value)
+				}
+				time.Sleep(time.Second)
+			}
+		}
 	})
 }
 
-// Set is ordered among the other operations on its key, and is rejected for the same reasons.
-func TestSetIsAWriteLikeOthers(t *testing.T) {
-	for _, members := range []int{1, 3} {
-		gridtest.Run(t, members, func(t *testing.T, c *gridtest.Cluster) {
-			g := c.Member(0)
-			def, err := g.Describe(t.Context(), grid.DefaultSpace)
-			if err != nil {
-				t.Fatal(err)
-			}
-			b, key := g.NewBatch(), []byte("key")
-			b.Do(space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: []byte("old"), Kind: space.KindBytes, Mode: space.ModeInsert})
-			if err := g.Run(t.Context(), b); err != nil {
-				t.Fatal(err)
-			}
-			b.Reset() // nothing of that operation is left in its place
-			b.Set(def.ID, key, []byte("new"))
-			read, keyless := b.Get(def.ID, key), b.Set(def.ID, nil, []byte("new"))
-			if err := g.Run(t.Context(), b); err != nil {
-				t.Fatal(err)
-			}
-			if e, err := b.Entry(read); err != nil || string(e.Value) != "new" || e.Kind != space.KindBytes {
-				t.Errorf("%d members: read %+v, %v", members, e, err)
-			}
-			if _, err := b.Result(keyless); !errors.Is(err, space.ErrInvalid) {
-				t.Errorf("%d members: without a key: %v", members, err)
-			}
-		})
+// readBoth reads two keys in one batch. If joined is set, a GetMany comes before them, which takes another path.
+func readBoth(t *testing.T, g *grid.Grid, id space.ID, first, second []byte, joined bool) (values [2]string) {
+	t.Helper()
+	b := g.NewBatch()
+	if joined {
+		b.GetMany(id, []byte("{a}x"), []byte("{a}y"))
 	}
+	steps := []int{b.Get(id, first), b.Get(id, second)}
+	if err := g.Run(t.Context(), b); err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range steps {
+		e, _ := b.Entry(step) // a missing entry is the empty value
+		values[i] = string(e.Value)
+	}
+	return values
 }

@@ -17,7 +17,7 @@ const usualReadGroups = 8
 // waits until the member's own replicas are current, and answers from them: see
 // replica.Transport.ReadIndex. It returns the lookups that the leaders have to answer, which are all
 // of them unless the member has a replica of each one's group.
-func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) (rest []*Lookup) {
+func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Lookup {
 	state := n.control.State()
 	if state.Level < space.LevelOperations || n.refuseSealed() != nil {
 		return lookups
@@ -48,16 +48,17 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) (rest [
 		}
 		ahead.Run()
 	}
-	for _, l := range lookups {
-		if i := replicaFor(l); replicas[i].readCurrent(&l.Get, &l.Found, clocks[i]) {
-			l.Err = nil
-			n.monitor.Usage.Read(l.Space, l.Key)
-			n.evictor.noteRead(replicas[i].id, &l.Get, &l.Found)
-		} else {
-			l.Found, rest = Found{}, append(rest, l)
+	for at, l := range lookups {
+		i := replicaFor(l)
+		if !replicas[i].readCurrent(&l.Get, &l.Found, clocks[i]) {
+			l.Found = Found{}
+			return lookups[at:] // a later read must not be answered from an earlier state
 		}
+		l.Err = nil
+		n.monitor.Usage.Read(l.Space, l.Key)
+		n.evictor.noteRead(replicas[i].id, &l.Get, &l.Found)
 	}
-	return rest
+	return nil
 }
 
 // needsLeader reports whether a read uses state that only the leader has, or may block.

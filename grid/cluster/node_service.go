@@ -286,6 +286,9 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 		if get.Observe {
 			return h.readObserved(ctx, l, get, found, began)
 		}
+		if p := h.fsm.partition(get.Partition); p != nil && len(gets) > 1 {
+			p.awaitInstall(p.Observe(nil).Installs) // the read before may have seen a command that began after the barrier
+		}
 		if get.Query != nil {
 			return h.readQueried(ctx, l, get, found)
 		}

@@ -39,10 +39,15 @@ func (c *hostedPartition) mayBePrepared(key []byte) bool {
 	if o.Installs%2 == 0 {
 		return o.Locked
 	}
-	for c.Observe(nil).Installs == o.Installs {
+	c.awaitInstall(o.Installs)
+	return o.Locked && c.Observe(key).Locked // a one-phase commit has ended by now
+}
+
+// awaitInstall yields until the command that was installing its writes at an observation, if any, is complete.
+func (c *hostedPartition) awaitInstall(installs uint64) {
+	for installs%2 == 1 && c.Observe(nil).Installs == installs {
 		runtime.Gosched()
 	}
-	return o.Locked && c.Observe(key).Locked // a one-phase commit has ended by now
 }
 
 // blockedRead is a read in one partition that may have to wait.

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"bytes"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -45,6 +47,12 @@ func TestReadsSeeACommandWhole(t *testing.T) {
 		first, _ := read(t, r, id, "0")
 		if last, _ := read(t, r, id, "1999"); last < first {
 			t.Fatalf("the first key was of round %q, and then the last one of round %q", first, last)
+		}
+		// The same in one request to the leader, which passes the barrier before its first read.
+		gets := slices.Repeat([]Get{{Space: id, Key: []byte("0")}, {Space: id, Key: []byte("1999")}}, 500)
+		found, err := n.Read(t.Context(), r.State().Table[0], Linearizable, gets)
+		if err != nil || !slices.IsSortedFunc(found, func(a, b Found) int { return bytes.Compare(a.Entry.Value, b.Entry.Value) }) {
+			t.Fatalf("a read of one request has gone back to an earlier round: %v", err)
 		}
 	}
 }
