@@ -46,6 +46,9 @@ func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequ
 		return err
 	}
 	sent := len(part.Entries)
+	if last := resp.LastLog; !resp.Success && resp.Term == args.Term && last > args.PrevLogEntry && t.probe(id, args, last, resp) {
+		sent = int(min(uint64(len(all)), last-args.PrevLogEntry))
+	}
 	for resp.Success && sent < len(all) {
 		job.Step()
 		part.PrevLogEntry, part.PrevLogTerm, part.Entries = all[sent-1].Index, all[sent-1].Term, entriesWithin(all[sent:], size)
@@ -60,6 +63,26 @@ func (t *raftTransport) appendAll(id raft.ServerID, args *raft.AppendEntriesRequ
 	}
 	args.Entries = all[:sent]
 	return nil
+}
+
+// probe reports whether a follower that has rejected args has this leader's entry at index, and so all before it. It then replaces
+// resp by the follower's success.
+//
+// Raft rejects a request whose previous entry the follower has only in a snapshot, as when a reply was lost. The leader then goes
+// back to its own snapshot. If the follower's is newer, that repeats without end.
+func (t *raftTransport) probe(id raft.ServerID, args *raft.AppendEntriesRequest, index uint64, resp *raft.AppendEntriesResponse) bool {
+	var entry raft.Log
+	if t.log.GetLog(index, &entry) != nil {
+		return false
+	}
+	request := *args
+	request.PrevLogEntry, request.PrevLogTerm, request.Entries, request.LeaderCommitIndex = index, entry.Term, nil, 0
+	var answer raft.AppendEntriesResponse
+	if t.append(id, &request, &answer) != nil || !answer.Success {
+		return false
+	}
+	*resp = answer
+	return true
 }
 
 // takeCatchUp takes the throttle of a learner out of t.learners. It returns nil for a voter.

@@ -200,3 +200,36 @@ func (f *follower) stop() {
 		f.t.Error(err)
 	}
 }
+
+// A new replica stores the entries after the leader's snapshot, its reply is lost, and it takes a snapshot of its own. Raft then
+// rejects the repeated request, because the entry before it is not in the log, and so would answer each older snapshot in turn.
+func TestAFollowerWithANewerSnapshotCatchesUp(t *testing.T) {
+	forEachDurability(t, func(t *testing.T, c *cluster) {
+		const delay = 10 * time.Millisecond
+		a := c.found("a")
+		c.write("before", "1")
+		if err := a.group.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.write("after", "2")
+		b := c.start("b", 1, nil)
+		c.net.Delay("b", "a", delay)
+		if err := a.group.AddLearner(t.Context(), b.id); err != nil {
+			t.Fatal(err)
+		}
+		for b.group.Applied() < a.group.Applied() {
+			time.Sleep(delay / 10)
+		}
+		c.net.Cut("a", "b")
+		c.net.Reset("a", "b")
+		if err := b.group.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.net.Heal("a", "b")
+		c.write("last", "3")
+		c.agree(map[string]string{"before": "1", "after": "2", "last": "3"})
+		if s := b.group.Status(); s.Restarts != 0 {
+			t.Errorf("it has needed the snapshot again: %+v", s)
+		}
+	})
+}
