@@ -5,7 +5,7 @@ SEED   ?= 0# their first seed; 0 picks a random one
 DOWN   ?= 60s# in pump-faults: how long a sink is down, an owner is frozen, and leaders are moved
 BURST  ?= 10m# in pump-faults: how long the tenfold load lasts
 ORDERS ?= 20# in upgrade: the number of random orders in which members are replaced
-DATA   ?=# the input file of queries and cities
+DATA   ?=# the input file of queries, cities, trial and mixed
 
 RAFT_GROUPS ?= 1 3 resize# in transactions and backups: one run for each number of groups; resize grows 3 members to 5 and shrinks them
 
@@ -58,7 +58,7 @@ openapi-python: ## call a method through a Python client that is generated from 
 outside: ## install from git, the archive and npm into empty directories, and follow the tutorial
 	$(GO) test -tags proof ./internal/proof/outside -count=1 -timeout 0 -v -outside $(ARGS)
 
-trial: ## run the acceptance trial
+trial: ## run the acceptance trial on the JSON lines in DATA
 	scripts/trial $(ARGS)
 
 takes: ## take entries while leaders are killed, and check that each was returned once
