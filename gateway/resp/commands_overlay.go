@@ -341,7 +341,7 @@ func (ov *txnOverlay) finish() error {
 			if _, err := ov.tx.Delete(recreated[0].name, recreated[0].key); err != nil {
 				return err
 			}
-			recreated[0].exists = false
+			recreated[0].exists, recreated[0].version = false, 0 // even a copy that was passed on earlier must be written again
 		}
 		if err := ov.passOn(c); err != nil {
 			return err

@@ -176,3 +176,15 @@ func TestExecBeyondTheBounds(t *testing.T) {
 		p.check(t, "nil", "GET", "small")
 	}
 }
+
+// A hash that a transaction deletes and writes again outlives a command for another type, before which it is passed on.
+func TestARecreatedHashOutlivesARefusal(t *testing.T) {
+	_, address := startCommands(t, CommandsConfig{})
+	p := dialPeer(t, address)
+	p.check(t, "1", "HSET", "k", "old", "1")
+	const script = `redis.call('DEL', KEYS[1]) redis.call('HSET', KEYS[1], 'new', 2) redis.call('EXPIRE', KEYS[1], 1000)
+		redis.pcall('SADD', KEYS[1], 'x') return 0`
+	p.check(t, "0", "EVAL", script, "1", "k")
+	p.check(t, `["new" "2"]`, "HGETALL", "k")
+	p.check(t, "1", "PERSIST", "k")
+}
