@@ -139,6 +139,8 @@ func (s *Scaler) judgeStep(l Load, now time.Time) (failed bool) {
 	switch ready := now.Sub(s.step.readyAt); {
 	case ready < settleTime:
 		return false
+	case ready < patience && s.step.callsStillWait(l) && s.step.slower(l):
+		return false // a dependency is likely, so one high sample of completed work must not pass for a gain
 	case !s.step.callsStillWait(l), s.step.helped(l, s.Count):
 		s.step, s.Ineffective = stepUp{}, ""
 		return false
@@ -154,7 +156,12 @@ func (s *Scaler) judgeStep(l Load, now time.Time) (failed bool) {
 // calls, which then queue at the dependency.
 func (u stepUp) callsStillWait(after Load) bool {
 	queued := func(l Load) bool { return l.Waiting >= 1 || l.Rejected > 0 }
-	return queued(after) || queued(u.before) && u.before.Duration > 0 && after.Duration > slowdown*u.before.Duration
+	return queued(after) || queued(u.before) && u.slower(after)
+}
+
+// slower reports whether calls take much longer than before the step.
+func (u stepUp) slower(after Load) bool {
+	return u.before.Duration > 0 && after.Duration > slowdown*u.before.Duration
 }
 
 // helped reports whether completed work has risen by a tenth, or by half the growth of a smaller step.

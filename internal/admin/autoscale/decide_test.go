@@ -185,12 +185,16 @@ func TestDecideDoesNotRunAway(t *testing.T) {
 }
 
 // With a fixed number of callers, more instances empty the queue without completing more. That is
-// taken back too.
+// taken back too, also if the work that a stall has held up completes soon after the step.
 func TestDecideSeesCallsWaitInHandlers(t *testing.T) {
 	d, s := shopModel().d, Scaler{Count: 4}
 	for second := range 30 {
 		running := min(4*float64(s.Count), 60)
-		s, _ = Decide(d, s, &Load{Running: running, Waiting: 60 - running, Completed: 40, Duration: running / 40, Instances: s.Count}, at(second))
+		completed := 40.0
+		if second == 3 {
+			completed = 46
+		}
+		s, _ = Decide(d, s, &Load{Running: running, Waiting: 60 - running, Completed: completed, Duration: running / completed, Instances: s.Count}, at(second))
 	}
 	if s.Count != 4 || s.Ineffective == "" {
 		t.Errorf("%+v", s)
