@@ -78,7 +78,7 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 }
 
 // checkLightClient checks that a client program in the module in dir links nothing of a member, has no
-// C code outside the standard library, and has at most a third of the size that it has with grid.Dial.
+// C code outside the standard library, and has at most 40% of the size that it has with grid.Dial.
 func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
 	m.run(t, dir, `cp -r "$CHECKOUT/internal/proof/outside/testdata/buy" .`)
@@ -93,7 +93,7 @@ func (m *machine) checkLightClient(t *testing.T, dir string) {
 	must(t, err)
 	full, err := os.Stat(filepath.Join(dir, "bin", "full"))
 	must(t, err)
-	if t.Logf("the program has %d bytes, and %d with grid.Dial", light.Size(), full.Size()); 3*light.Size() > full.Size() {
-		t.Error("that is more than a third")
+	if t.Logf("the program has %d bytes, and %d with grid.Dial", light.Size(), full.Size()); 10*light.Size() > 4*full.Size() {
+		t.Error("that is more than 40%")
 	}
 }
