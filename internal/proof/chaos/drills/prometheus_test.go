@@ -20,7 +20,8 @@ import (
 // Each alert fires in time and not before, every panel has data, and a real Prometheus alerts when
 // a majority is killed.
 func TestAlerts(t *testing.T) {
-	all, s := figures(t), start(t, 3)
+	all := figures(t)
+	s, _ := stock(t)
 	s.trickle()
 	s.run(createCarts)
 	backup := "file://" + t.TempDir()
