@@ -12,6 +12,9 @@ import (
 	"testing"
 )
 
+// lightClientBytes is a third of what a program weighs that calls grid.Dial.
+const lightClientBytes = 9_000_000
+
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
 	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w*)\n(.*?\n)```")
@@ -78,7 +81,7 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 }
 
 // checkLightClient checks that a client program in the module in dir links nothing of a member, has no
-// C code outside the standard library, and has at most 40% of the size that it has with grid.Dial.
+// C code outside the standard library, and is small with its symbols and debug information.
 func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
 	m.run(t, dir, `cp -r "$CHECKOUT/internal/proof/outside/testdata/buy" .`)
@@ -86,14 +89,10 @@ func (m *machine) checkLightClient(t *testing.T, dir string) {
 	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
 		t.Errorf("the light client links %q", heavy)
 	}
-	m.run(t, dir, `mkdir full && sed -e 's|"\(.*\)/grid/client"|"\1/grid"; "\1/processingunit"|' \
-		-e 's/client.Dial/grid.Dial/; s/client.Method/processingunit.Method/' buy/main.go >full/main.go
-		GOFLAGS=-trimpath go build -o bin/ ./buy ./full`)
-	light, err := os.Stat(filepath.Join(dir, "bin", "buy"))
+	m.run(t, dir, `GOFLAGS=-trimpath go build -o bin/ ./buy`)
+	program, err := os.Stat(filepath.Join(dir, "bin", "buy"))
 	must(t, err)
-	full, err := os.Stat(filepath.Join(dir, "bin", "full"))
-	must(t, err)
-	if t.Logf("the program has %d bytes, and %d with grid.Dial", light.Size(), full.Size()); 10*light.Size() > 4*full.Size() {
-		t.Error("that is more than 40%")
+	if t.Logf("the client program has %d bytes", program.Size()); program.Size() > lightClientBytes {
+		t.Errorf("that is more than %d", lightClientBytes)
 	}
 }
