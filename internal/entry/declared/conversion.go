@@ -3,7 +3,6 @@ package declared
 import (
 	"math"
 	"math/big"
-	"regexp"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -18,14 +17,6 @@ const (
 	wholeFloats = 1 << 53
 	// excerptRunes is how much of a value an error quotes.
 	excerptRunes = 48
-)
-
-var (
-	// decimal is a number as JSON writes it, short enough to be compared exactly at no cost.
-	// Leading zeros are not among them: they would be lost.
-	decimal = regexp.MustCompile(`^-?(0|[1-9]\d{0,39})(\.\d{1,40})?([eE][-+]?\d{1,3})?$`)
-	// belowNanoseconds finds digits of a time that a timestamp does not keep.
-	belowNanoseconds = regexp.MustCompile(`[.,]\d{9}0*[1-9]`)
 )
 
 // forms say how a value of a type is written.
@@ -84,7 +75,7 @@ func parse(t predicate.Type, text string) []byte {
 			return msgp.AppendBool(nil, text == "true")
 		}
 	case predicate.Time:
-		if at, err := time.Parse(time.RFC3339Nano, text); err == nil && !belowNanoseconds.MatchString(text) {
+		if at, err := time.Parse(time.RFC3339Nano, text); err == nil && !belowNanoseconds(text) {
 			return msgp.AppendTime(nil, at)
 		}
 	case predicate.Int, predicate.Float, predicate.Number:
@@ -99,7 +90,7 @@ func parse(t predicate.Type, text string) []byte {
 
 // number reads text as JSON does, or returns nil; also if digits would be rounded away.
 func number(text string) []byte {
-	if !decimal.MatchString(text) {
+	if !plainNumber(text) {
 		return nil
 	}
 	v, err := msgp.FromJSON(nil, []byte(text))

@@ -71,7 +71,7 @@ func noteTexts(numeric map[string]bool, prefix string, fields []byte) {
 		if text, _, err := msgp.ReadString(v); err != nil {
 			noteTexts(numeric, path+".", v)
 		} else if was, seen := numeric[path]; (was || !seen) && len(numeric) < space.MaxFields {
-			numeric[path] = decimal.Match(text) || string(text) == "NaN" || strings.TrimPrefix(string(text), "-") == "Infinity"
+			numeric[path] = plainNumber(string(text)) || string(text) == "NaN" || strings.TrimPrefix(string(text), "-") == "Infinity"
 		}
 	}
 }

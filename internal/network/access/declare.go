@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,21 +13,19 @@ import (
 // declaredNote marks the tokens that DeclareUser manages. It leaves a user's other tokens alone.
 const declaredNote = "declared in an apply file"
 
-// declaredToken is the form of a token that an operator generates. Tokens have a fast hash and no
-// limit on guesses, so the secret must be long.
-var declaredToken = regexp.MustCompile(`^` + tokenPrefix + `([A-Za-z0-9]{8,32})_[A-Za-z0-9]{24,128}$`)
-
 // errUnchanged ends an edit of the user table without committing it.
 var errUnchanged = errors.New("access: nothing to commit")
 
 // TokenID returns the id of a token that an operator has generated, after checking its form.
+// Tokens have a fast hash and no limit on guesses, so the secret must be long.
 func TokenID(secret string) (string, error) {
-	m := declaredToken.FindStringSubmatch(secret)
-	if m == nil {
+	rest, prefixed := strings.CutPrefix(secret, tokenPrefix)
+	id, random, _ := strings.Cut(rest, "_")
+	if !prefixed || !madeOf(id, alphanumeric, 8, 32) || !madeOf(random, alphanumeric, 24, 128) {
 		return "", invalid("a token has the form sgt_ID_SECRET, with 8 to 32 letters or digits as ID and 24 to 128 as SECRET",
 			`generate one: echo "sgt_$(openssl rand -hex 6)_$(openssl rand -hex 16)"`)
 	}
-	return m[1], nil
+	return id, nil
 }
 
 // declare makes a user match the request. The comparison runs inside the compare-and-swap of the

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,9 +23,19 @@ const (
 	keptChanges       = 64
 )
 
-const tokenPrefix = "sgt_"
+const (
+	tokenPrefix  = "sgt_"
+	alphanumeric = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
+)
 
-var userName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}$`)
+// madeOf reports whether text has shortest to longest bytes, all of them from alphabet.
+func madeOf(text, alphabet string, shortest, longest int) bool {
+	return shortest <= len(text) && len(text) <= longest && strings.Trim(text, alphabet) == ""
+}
+
+func validUserName(name string) bool {
+	return madeOf(name, alphanumeric+"_.@-", 1, 64) && strings.Contains(alphanumeric, name[:1])
+}
 
 // userTable holds the users and tokens of a grid. It is encoded as JSON, and contains secrets only
 // as hashes.
@@ -96,7 +105,7 @@ func (r *userTable) setUser(q *Request, hash string) error {
 	case u != nil:
 	case q.Verb == AlterUser:
 		return noUser(q.Name)
-	case !userName.MatchString(q.Name):
+	case !validUserName(q.Name):
 		return invalid(fmt.Sprintf("%.64q is not a valid user name", q.Name), "use up to 64 letters, digits, '_', '.', '@' and '-'")
 	default:
 		u = &user{Disabled: q.Verb == PutUser}

@@ -5,26 +5,21 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/spacegrid/spacegrid/internal/entry/schema"
 )
 
 const schemaPrefix = "#/components/schemas/"
 
-var (
-	// word is what the names of components and operations may be made of, in every language.
-	word = regexp.MustCompile(`[A-Za-z0-9]+`)
-
-	summaries = map[Kind]string{
-		Method:  "Call the method %s of unit %s, as one transaction.",
-		Service: "Call the service %s of unit %s, on any instance.",
-		Scatter: "Call the scatter %s of unit %s, in every partition.",
-	}
-)
+var summaries = map[Kind]string{
+	Method:  "Call the method %s of unit %s, as one transaction.",
+	Service: "Call the service %s of unit %s, on any instance.",
+	Scatter: "Call the scatter %s of unit %s, in every partition.",
+}
 
 // Operations are additions to the OpenAPI document of the HTTP port.
 type Operations struct {
@@ -123,9 +118,11 @@ func (o *Operations) reserve(wanted string) string {
 	return name
 }
 
+// pascalCase keeps only ASCII letters and digits, which names may have in every language.
 func pascalCase(text string) string {
+	separates := func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	var b strings.Builder
-	for _, w := range word.FindAllString(text, -1) {
+	for w := range strings.FieldsFuncSeq(text, separates) {
 		b.WriteString(strings.ToUpper(w[:1]) + w[1:])
 	}
 	return b.String()
