@@ -15,7 +15,6 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/shop"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
@@ -289,7 +288,7 @@ func (d *demo) trouble(ctx context.Context) error {
 		}
 	}
 	d.ledGroups = len(led[d.victim.Name()])
-	d.screen.sayf("kill -9 %d: member %s, which leads %d of %d groups", d.victim.PID(), d.victim.Name(), d.ledGroups, groupCount(state))
+	d.screen.sayf("kill -9 %d: member %s, the leader for %d%% of the data", d.victim.PID(), d.victim.Name(), 100*len(d.led)/len(state.Table))
 	d.killedAt = time.Now()
 	d.victim.Kill()
 	if !cli.Sleep(ctx, deadTime) {
@@ -301,8 +300,6 @@ func (d *demo) trouble(ctx context.Context) error {
 	}
 	return d.victim.Process().AwaitLine(ctx, deployedLine)
 }
-
-func groupCount(s *cluster.State) int { return len(s.Groups) }
 
 // prove waits until the pump has nothing to do, reads everything back and judges.
 func (d *demo) prove(ctx context.Context) error {
