@@ -108,6 +108,11 @@ func (h *groupReplica) answerQuery(ctx context.Context, p *hostedPartition, get 
 		}); err != nil {
 			return err
 		}
+		if found.Code == space.CodeArchived { // the command has removed the structure
+			if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
+				return err
+			}
+		}
 		if s == nil || q.Version != 0 {
 			return h.answerQuery(ctx, p, get, found)
 		}

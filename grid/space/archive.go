@@ -35,7 +35,10 @@ import (
 
 // archived is what a space knows of its entries in the archive.
 type archived struct {
-	count atomic.Int64 // any goroutine may read it
+	// Any goroutine may read count and loads. For them, count rises before an entry leaves the table. It falls
+	// after the entry is back and loads has risen.
+	count atomic.Int64
+	loads atomic.Uint64
 	// since is the change from which on removals are on the list of absent keys: a
 	// store that stands below it says nothing about what was removed before.
 	since Seq
@@ -318,8 +321,8 @@ func (p *Partition) applyArchive(o *Op) Code {
 		}
 		order += d.uvarint()
 		if r, ok := sp.table.ByOrder(order); ok && !d.failed && p.archivable(sp, r) {
-			sp.remove(r)
 			p.countArchived(sp, 1)
+			sp.remove(r)
 		}
 	}
 	if !d.done() {
@@ -383,6 +386,7 @@ func (p *Partition) applyLoad(o *Op) Code {
 			return CodeInvalid
 		default:
 			sp.put(&e, arena.Record{}, false, nil)
+			sp.archived.loads.Add(1)
 			p.countArchived(sp, -1)
 			p.readers.loaded(o.Space, &e)
 		}

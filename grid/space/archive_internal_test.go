@@ -2,7 +2,9 @@ package space
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"sync"
 	"testing"
 )
 
@@ -38,6 +40,34 @@ func restored(t *testing.T, p *Partition) *Partition {
 		t.Fatal(err)
 	}
 	return q
+}
+
+// A reader beside Apply never finds an entry missing while it goes to the archive or comes back.
+func TestGetBesideTheOnlyArchivedEntry(t *testing.T) {
+	p, key := limited(t), []byte("k")
+	do(t, p, Command{Ops: []Op{{Code: OpWrite, Space: 1, Key: key}}})
+	e, _ := p.Get(1, key)
+	do(t, p, TrimCommand(Trim{Floor: e.Version, Watermarks: []Watermark{{Sink: StoreSink, Seq: e.Version}}}))
+	archive, load := ArchiveCommand(1, []uint64{e.Order}), LoadCommand(1, e.Version, []Stored{{Key: key, Found: true, Entry: e}})
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	reader.Go(func() {
+		for ctx.Err() == nil {
+			if _, code := p.Get(1, key); code != OK && code != CodeArchived {
+				t.Errorf("Get: %v", code)
+				return
+			}
+		}
+	})
+	for range 20_000 {
+		do(t, p, archive)
+		if !p.Archived(1, key) {
+			t.Fatal("the entry was not archived")
+		}
+		do(t, p, load)
+	}
 }
 
 // TestADroppedSpaceLeavesNoAbsentKeys: a snapshot that names them could not be read.

@@ -198,9 +198,17 @@ func (p *Partition) Get(id ID, key []byte) (Entry, Code) {
 		return Entry{}, CodeNoSpace
 	}
 	r, ok := sp.table.Get(key)
+	// A miss is validated as with a sequence lock, because the last archived entry may have come back since.
+	for loads := uint64(0); !ok; r, ok = sp.table.Get(key) {
+		if sp.archived.count.Load() > 0 {
+			return Entry{}, CodeArchived
+		}
+		before := loads
+		if loads = sp.archived.loads.Load(); loads == before {
+			break
+		}
+	}
 	switch {
-	case !ok && sp.archived.count.Load() > 0:
-		return Entry{}, CodeArchived
 	case !ok && sp.def.Source.Number != 0:
 		return p.getSourced(sp, key)
 	case !ok || isHidden(r):
