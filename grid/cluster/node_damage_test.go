@@ -20,6 +20,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/replica"
 	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
+	"github.com/spacegrid/spacegrid/internal/status/recovery"
 )
 
 const damageDir = "/m/data"
@@ -347,7 +348,7 @@ func TestABlankMemberOutgrowsItsFormerLife(t *testing.T) {
 				}
 				var restarts atomic.Int64
 				g.cfg.Logs.OnFatal = func(err error) {
-					if !errors.Is(err, errTooLow) {
+					if !errors.Is(err, recovery.ErrIncarnation) {
 						t.Error(err)
 					}
 					restarts.Add(1)

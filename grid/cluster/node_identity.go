@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/internal/status/recovery"
 )
 
 const (
@@ -176,9 +177,6 @@ func (n *localNode) formerIncarnation(ctx context.Context) uint64 {
 	return greatest
 }
 
-// errTooLow stops a member that learns that its incarnation is lower than a previous one.
-var errTooLow = errors.New("cluster: the clock of this host was set back, and the others know a later life of this member (start it again: it has made a note of it)")
-
 // learnIncarnation handles the incarnation that the admitting member knows for this one. If this
 // member is fresh, blank and has a lower incarnation, it stops, and takes a greater one at its next
 // start.
@@ -187,7 +185,7 @@ func (id *memberIdentity) learnIncarnation(known uint64, blank func() bool) {
 		return
 	}
 	id.outranked.Do(func() {
-		err := errTooLow
+		err := recovery.ErrIncarnation
 		if id.disk.storage != nil && id.cfg.Durability == Disk {
 			err = errors.Join(err, id.disk.storage.SetMeta(metaNext, binary.AppendUvarint(nil, known+nextLife)))
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/status/recovery"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
@@ -93,10 +94,15 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 
 // fatal exits the process after a disk failure, or when the cluster has committed something that
 // this version does not understand. Nothing more may be acknowledged, so there is no graceful
-// shutdown.
+// shutdown. A member that only needs a greater incarnation restarts in place.
 func (p *Process) fatal(err error) {
 	p.notef("error: %v", err)
-	if !errors.Is(err, cluster.ErrTooNew) && !errors.Is(err, access.ErrSecuredGrid) { // these errors include their own remedy
+	switch {
+	case errors.Is(err, recovery.ErrIncarnation):
+		p.notef("restarting")
+		p.notef("error: %v", restart())
+	case errors.Is(err, cluster.ErrTooNew), errors.Is(err, access.ErrSecuredGrid): // these errors include their own remedy
+	default:
 		p.notef("  free or replace the disk and start the member again: acknowledged writes are on the other members")
 	}
 	os.Exit(1) //nolint:revive // see above

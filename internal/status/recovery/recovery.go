@@ -8,6 +8,9 @@ const Do = "recover"
 // ErrRestart is the reason why a member stops during a recovery. Its next start continues the recovery.
 var ErrRestart = errors.New("cluster: this member stops for a recovery (start it again: it sets its logs aside and cold starts from its store)")
 
+// ErrIncarnation stops a member without data that learns that its incarnation is lower than a previous one.
+var ErrIncarnation = errors.New("cluster: the clock of this host was set back, and the others know a later incarnation of this member (start it again: it takes a greater one)")
+
 // Request asks a member that still has its data to recover the cluster.
 type Request struct {
 	Do string `json:"do"`
