@@ -93,8 +93,8 @@ chaos-smoke: bin/spacegrid ## real processes under each family of faults, once (
 chaos-resize: bin/spacegrid ## the serializability workloads under kills, while 3 members grow to 5 and shrink again
 	@for workload in list atomicity; do bin/spacegrid chaos run --workload $$workload --fault kill --resize $(ARGS) || exit 1; done
 
-chaos: bin/spacegrid ## every workload under every family of faults, for 60 minutes; resumes if interrupted; then chaos-resize
-	bin/spacegrid chaos matrix --time 60m --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
+chaos: bin/spacegrid ## every workload under every family of faults, once (70 minutes); resumes if interrupted; then chaos-resize
+	bin/spacegrid chaos matrix --rounds 1 --time 3h --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)
 	$(MAKE) chaos-resize ARGS=
 
 power: bin/spacegrid ## power failure of all members at once, 50 times under load; with one group and with three in turn; then while the grid resizes

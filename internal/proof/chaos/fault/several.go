@@ -64,7 +64,8 @@ func (f *several) Strike(ctx context.Context, l *lab.Lab, r *rand.Rand) (Injury,
 				want--
 			}
 			left = errors.Join(left, err)
-			if err != nil && !errors.As(err, new(*lab.HeldError)) && !errors.As(err, new(*UnverifiedError)) {
+			noQuorum := errors.Is(err, errNoLeader) && join(done) != "" // which the faults before may cause
+			if err != nil && !noQuorum && !errors.As(err, new(*lab.HeldError)) && !errors.As(err, new(*UnverifiedError)) {
 				return err
 			}
 		}

@@ -85,7 +85,9 @@ func holdCopy(ctx context.Context, j *injury, l *lab.Lab, r *rand.Rand) (*lab.Me
 	return members[0], nil
 }
 
-// leading returns the member that leads the most groups.
+var errNoLeader = errors.New("there is no leader")
+
+// leading returns the member that leads the most groups, or errNoLeader.
 func leading(ctx context.Context, l *lab.Lab) (m *lab.Member, err error) {
 	err = lab.Poll(ctx, leadTime, "see who leads", func(ctx context.Context) error {
 		led := l.Leading(ctx)
@@ -95,7 +97,10 @@ func leading(ctx context.Context, l *lab.Lab) (m *lab.Member, err error) {
 		m = l.Busiest(led)
 		return nil
 	})
-	return m, err
+	if err != nil {
+		return nil, errors.Join(errNoLeader, err)
+	}
+	return m, nil
 }
 
 // names lists members.
