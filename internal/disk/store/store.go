@@ -21,9 +21,9 @@ const (
 	DefaultMemTableBytes = 64 << 20
 	// DefaultCacheBytes has room for the filters and indexes of some ten million
 	// entries: a write to a space with a memory limit asks whether the store has its key.
-	// The entries themselves are cached by the grid. Pebble takes the memtables that exist
-	// off it, of which there are two at most times.
-	DefaultCacheBytes = 2*DefaultMemTableBytes + 64<<20
+	// The entries themselves are cached by the grid. Pebble charges the memtables to it, and
+	// all of them exist while a flush is late, which is when writes need the filters most.
+	DefaultCacheBytes = memTablesMax*DefaultMemTableBytes + 64<<20
 	// DefaultReserveBytes is the free disk space below which transactions are
 	// refused: room for the memtables, for a compaction and for the raft logs
 	// beside the store.

@@ -14,7 +14,7 @@ import (
 // quarter of it, and the reserves of the disk keep their order.
 func TestSizesFollowTheLimits(t *testing.T) {
 	full, large := SizesFor(0, 0), SizesFor(4<<30, 16<<30)
-	if large.Scripts = 0; full != large || full.Retention != 256*mib || full.Backlog != 512*mib || full.StoreCache != 192*mib || full.LogCache != 72*mib {
+	if large.Scripts = 0; full != large || full.Retention != 256*mib || full.Backlog != 512*mib || full.StoreCache != 256*mib || full.LogCache != 72*mib {
 		t.Errorf("without limits %+v, on a large machine %+v", full, large)
 	}
 	for limit := int64(MinMemory); limit < 1<<40; limit *= 2 {

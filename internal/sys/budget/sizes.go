@@ -13,7 +13,8 @@ type Sizes struct {
 	// Scripts is the size of the Pool that all running scripts share. It is 0 without a memory limit.
 	Scripts int64
 
-	// The memtables and block caches of Pebble. A cache includes the two memtables that Pebble charges to it.
+	// The memtables and block caches of Pebble. A cache includes the memtables that Pebble charges to it: all three
+	// of the store, which is read while a flush is late, and two of the log.
 	StoreMemTable, StoreCache int64
 	LogMemTable, LogCache     int64
 	// RecentLog is the cache of the newest entries of one raft log.
@@ -49,7 +50,7 @@ func SizesFor(memory, disk int64) Sizes {
 		StoreReserve:  share(disk, 32, 128*mib),
 		Ballast:       share(disk, 16, 256*mib),
 	}
-	s.StoreCache = 2*s.StoreMemTable + share(memory, 64, 64*mib)
+	s.StoreCache = 3*s.StoreMemTable + share(memory, 64, 64*mib)
 	s.LogCache = 2*s.LogMemTable + share(memory, 512, 8*mib)
 	return s
 }
@@ -63,11 +64,11 @@ func share(whole, divisor, most int64) int64 {
 }
 
 // OffHeap returns the memory that Pebble takes outside the Go heap in a member with a data directory: both caches,
-// and one more memtable each while a flush is late. That counts twice, because the C allocator keeps about as much
+// and one more memtable of the log while a flush is late. That counts twice, because the C allocator keeps about as much
 // again in freed blocks. It is 0 in a build without cgo.
 func (s *Sizes) OffHeap() int64 {
 	if !usesCgo {
 		return 0
 	}
-	return 2 * (s.StoreCache + s.StoreMemTable + s.LogCache + s.LogMemTable)
+	return 2 * (s.StoreCache + s.LogCache + s.LogMemTable)
 }
