@@ -134,6 +134,11 @@ func TestEveryTypeIsWrittenBack(t *testing.T) {
 	export := filepath.Join(t.TempDir(), "export.jsonl")
 	r.cli("export", "every_type", export)
 	r.exec("UPDATE every_type SET small = 0, jb = '1', exact = 1, words = '{x}', instant = now()") // so that no write can be skipped
+	// An update sets only the columns that have changed in the grid, so the rows are written by a resync, and then anew.
+	r.cli("pump", "resync", "shop", "--yes")
+	r.cli("pump", "flush", "shop")
+	r.cli("reader", "verify", "shop")
+	r.cli("take", "every_type", "1", "2", "3", "4", "5", "6", "7", "8", "9")
 	r.cli("import", "every_type", export)
 	r.cli("pump", "flush", "shop")
 	r.cli("reader", "verify", "shop")
