@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -181,12 +182,21 @@ func (t *retryLoop) onLeaderFound(leader control.MemberID) {
 	}
 }
 
+// noteFailure records why an attempt failed. One that the deadline cut short without effect says less than the
+// refusal of a sealed site before it, which is kept.
+func (t *retryLoop) noteFailure(err error) {
+	cutShort := t.ctx.Err() != nil && errors.Is(err, rpc.ErrUnavailable) && !errors.Is(err, rpc.ErrIndeterminate)
+	if !cutShort || !errors.Is(t.reason, seal.ErrSealed) {
+		t.reason = err
+	}
+}
+
 // retry updates the cached leader from a failed attempt, and then waits until a leader is found or
 // the backoff has passed. It returns false if the request's context has ended, the router is
 // closed, access was refused, this member's site has given up its role, or the member has shed the request
 // and the budget for retries is used up.
 func (t *retryLoop) retry(err error) bool {
-	t.reason = err
+	t.noteFailure(err)
 	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) || !t.r.afterSeal(t.ctx, err) {
 		return false
 	}
