@@ -50,6 +50,10 @@ func TestFind(t *testing.T) {
 // The go command finds every package of a new application and of its tests, without a network. The package starter
 // compiles and tests the same files.
 func TestCreate(t *testing.T) {
+	// A new module needs the go.mod files of the whole module graph. Building this one does not fetch them all.
+	if _, err := gotool.Run(t.Context(), ".", []string{"GOWORK=off"}, "mod", "graph"); err != nil {
+		t.Fatal(err)
+	}
 	t.Setenv("GOPROXY", "off")
 	clone, err := At("../../../..")
 	if err != nil {
