@@ -184,7 +184,7 @@ func (f *follower) confirm(ctx context.Context, confirmed func() source.Position
 	return every(ctx, f.db.interval, func() error {
 		status := pglogrepl.StandbyStatusUpdate{WALWritePosition: pglogrepl.LSN(confirmed()), ReplyRequested: true}
 		if err := pglogrepl.SendStandbyStatusUpdate(ctx, f.stream, status); err != nil {
-			return fmt.Errorf("confirm the position: %w", err)
+			return fmt.Errorf("confirm the position of slot %s: %w", f.db.slot, err)
 		}
 		return nil
 	})
