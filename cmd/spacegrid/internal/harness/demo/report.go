@@ -54,7 +54,7 @@ func (r *report) summary() *cli.Table {
 	t.Add("sold", fmt.Sprintf("%d seats", r.Sold), fmt.Sprintf("%d a second; %d requests came too late for their seat", r.SalesPerSecond, r.Refused))
 	t.Add("requests", fmt.Sprintf("%d a second", r.AnswersPerSecond), "answered in the burst, by members that share this machine with the buyers")
 	t.Add("answers", fmt.Sprintf("%.1f ms", r.P50MS), fmt.Sprintf("for half of the requests; %.1f ms for 99 of 100", r.P99MS))
-	t.Add("killed", fmt.Sprintf("%d process", r.Killed), fmt.Sprintf("with SIGKILL in the middle of it; it was leading %d of the groups that sold", r.GroupsLed))
+	t.Add("killed", fmt.Sprintf("%d process", r.Killed), "with SIGKILL in the middle of the sale, while it was a leader")
 	t.Add("stood still", fmt.Sprintf("%d ms", r.WriteGapMS), "until the seats that it had been selling were sold by others")
 	t.Add("uncertain", r.Indeterminate, fmt.Sprintf("requests had no clear answer; a look afterwards found %d sold", r.IndeterminateWon))
 	t.Add("", "", "")
