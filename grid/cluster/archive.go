@@ -72,6 +72,7 @@ type storeClient interface {
 	seemsAlive(m MemberID) bool
 	shortOfMemory() bool
 	useOf(id space.ID, limit int64) spaceUse
+	pinnedEverywhere(ctx context.Context, id space.ID) bool
 }
 
 // beginTerm resets the leader's state when this replica takes over.

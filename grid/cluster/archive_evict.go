@@ -50,7 +50,9 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 			if err != nil {
 				return err
 			}
-			if crowded[def.ID] = (crowdedSpace{pinned: pinned}); pinned {
+			// The limit is for all groups together. One without entries is pinned, and has to wait for the others.
+			crowded[def.ID] = crowdedSpace{full: pinned && use.above(archiveHold) && a.member.pinnedEverywhere(ctx, def.ID)}
+			if pinned {
 				continue
 			}
 		}
@@ -84,10 +86,10 @@ func (u spaceUse) excessOf(resident, share int64) (bytes int64) {
 }
 
 // pinned reports whether no entry of a space in this group can be evicted, however long a write waits.
-func (a *archiver) pinned(ctx context.Context, id space.ID) (bool, error) {
+func (h *raftGroup) pinned(ctx context.Context, id space.ID) (bool, error) {
 	pinned := true
-	for _, p := range a.fsm.all() {
-		if err := a.group.Inspect(ctx, func() { pinned = p.Pinned(id, archiveLook) }); err != nil || !pinned {
+	for _, p := range h.fsm.all() {
+		if err := h.group.Inspect(ctx, func() { pinned = p.Pinned(id, archiveLook) }); err != nil || !pinned {
 			return false, err
 		}
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +57,42 @@ func TestWritesBesideAnArchiveOverSlowLinks(t *testing.T) {
 		}
 		if took := time.Since(began); archived < 500 || took > time.Minute {
 			t.Errorf("%d of 1000 entries are archived after %v", archived, took)
+		}
+	})
+}
+
+// A group without entries has nothing to evict. Its writes wait for the groups that have, and are not refused at once.
+func TestAWriteWaitsForEvictionInAnotherGroup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := startWithStores(t, NodeConfig{HoldBackWait: time.Minute})
+		g.eventually("the cluster is whole", g.whole)
+		r := g.nodes["a"].Router()
+		const limit = 12 * 16 << 10
+		made, err := r.Control(t.Context(), &CreateSpace{Definition: space.Definition{Name: "limited", MemoryLimit: limit}})
+		if err != nil || made.Err() != nil {
+			t.Fatal(err, made.Err())
+		}
+		other := 0
+		for table := r.State().Table; table[at(r, fmt.Sprint(other))] == table[at(r, "large")]; {
+			other++
+		}
+		for _, s := range g.stores {
+			s.freeze()
+		}
+		write(t, r, made.Space, "large", strings.Repeat("x", limit))
+		const behind = 5 * time.Second
+		time.AfterFunc(behind, func() {
+			for _, s := range g.stores {
+				s.catchUp()
+			}
+		})
+		began := time.Now()
+		time.Sleep(time.Second) // the leaders have measured the space
+		if reply := write(t, r, made.Space, fmt.Sprint(other), "small"); reply.Code != space.OK {
+			t.Error(reply.Code)
+		}
+		if took := time.Since(began); took < behind {
+			t.Errorf("the write passed the limit after %v, before anything could be evicted", took)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func (u spaceUse) above(percent int64) bool { return u.resident > u.limit*percen
 
 // crowdedSpace is what the leader's last round has found out about a space that is near its limit, or uneven.
 type crowdedSpace struct {
-	pinned bool // none of its entries in this group can ever be evicted
+	full bool // it is above archiveHold with entries that can never be evicted, so waiting is pointless
 }
 
 // useOf measures a space that has a memory limit.
@@ -42,6 +42,24 @@ func (n *localNode) useOf(id space.ID, limit int64) (u spaceUse) {
 		}
 	}
 	return u
+}
+
+// pinnedTime is how long pinnedEverywhere waits for groups that are busy, for example with a snapshot.
+const pinnedTime = 100 * time.Millisecond
+
+// pinnedEverywhere reports whether no group on this member has an entry of a space that can be evicted.
+// It is false if some group does not tell within pinnedTime.
+func (n *localNode) pinnedEverywhere(ctx context.Context, id space.ID) bool {
+	ctx, cancel := context.WithTimeout(ctx, pinnedTime)
+	defer cancel()
+	for i := range n.groups {
+		if h := n.groups[i].Load(); h != nil {
+			if pinned, err := h.pinned(ctx, id); err != nil || !pinned {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // crowdedSpace returns what the last round has found, if the space is crowded.
@@ -85,7 +103,7 @@ func (a *archiver) awaitMemory(ctx context.Context, home space.PartitionID, c *s
 
 func (a *archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, until time.Time) error {
 	for a.member.useOf(id, limit).above(archiveHold) {
-		if c, _ := a.crowdedSpace(id); c.pinned || !a.hasStore {
+		if c, _ := a.crowdedSpace(id); c.full || !a.hasStore {
 			return rpc.NoRoom(a.noMemory(id), "structures and entries with a lease stay in memory, as do all without a data directory; delete some, or raise or lift the limit")
 		}
 		if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {

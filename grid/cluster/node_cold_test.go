@@ -331,6 +331,17 @@ func (s *memoryStore) freeze() {
 	s.stop = true
 }
 
+// catchUp ends a freeze while the member runs.
+func (s *memoryStore) catchUp() {
+	s.mu.Lock()
+	s.stop = false
+	attached := slices.Collect(maps.Keys(s.src))
+	s.mu.Unlock()
+	for _, p := range attached {
+		s.Notify(p)
+	}
+}
+
 // hideRows prevents other members from reading the rows.
 func (s *memoryStore) hideRows() {
 	s.mu.Lock()
