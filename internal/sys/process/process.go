@@ -21,9 +21,10 @@ const (
 	readyTime = 30 * time.Second
 	// logTail is how much of a process's log is shown when it failed.
 	logTail = 4 << 10
-	// linesKept is how many lines of output wait for whoever reads them; more are
-	// lost.
-	linesKept = 64
+	// linesKept is how many unread lines of output are kept. Further ones are dropped, so that a
+	// process does not block when nobody reads. A test that restarts members reads nothing for
+	// seconds, while its clients print a line for each request.
+	linesKept = 1 << 15
 )
 
 // Process is a child process. One goroutine waits for it, so its methods may be called

@@ -45,6 +45,18 @@ func TestProcess(t *testing.T) {
 	}
 }
 
+// Lines that nobody reads for a while are kept.
+func TestUnreadLines(t *testing.T) {
+	p, err := process.Start("seq", filepath.Join(t.TempDir(), "log"), nil, "seq", "10000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-p.Ended()
+	if lines, err := p.Output(t.Context()); err != nil || len(lines) != 10000 {
+		t.Errorf("%d lines, %v", len(lines), err)
+	}
+}
+
 // End waits for the process and kills it at the limit. It reports every end but a clean exit and a
 // requested kill. Both outputs of a prepared command are in its log.
 func TestEnd(t *testing.T) {
