@@ -73,6 +73,7 @@ func TestDecimalRefusals(t *testing.T) {
 	for text, want := range map[string]string{
 		"price < '12,50'": "price < '12,50': '12,50' is no decimal", "price = '1e999999'": "too many digits", "price = 1e-999999": "too many digits",
 		"price in (1, true)": "true is no decimal", "decimal(price) prefix '1'": "a decimal has no prefix", "price < decimal 'NaN' + 1": "not finite",
+		"not decimal(price)": "a value where a condition should be",
 	} {
 		if _, err := withDecimalPrice(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)

@@ -19,6 +19,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(`a + 1 * -b / 2 % 3 - 4.5e1 between -9223372036854775808 and 18446744073709551615 or c is not null`)
 	f.Add(`a not ilike '%x_\%' or not any(b, _.c like '%y' and any(d, _ > 1))`)
 	f.Add(`decimal(a) / 3 + '0.10' > decimal 'NaN' or b % 2 in (99999999999999999999, 1.5) or -decimal(e) is null`)
+	f.Add(`decimal(a)`)
 	f.Add(`a like 'x%' or b prefix 'it''s' or float = float '-Inf' or $1 < :x or ? = {a:true}`)
 	fields, err := msgp.AppendValue(nil, map[string]any{"a": 1, "b": "x", "e": []any{1, "x"}})
 	if err != nil {

@@ -130,7 +130,7 @@ func (e expr) condition() (cond, *Error) {
 	switch {
 	case e.term.op == termNone:
 		return e.cond, nil
-	case e.term.op == termField:
+	case e.term.op == termField && !e.term.decimal:
 		return comparison(opEq, e.term, term{op: termConstant, value: encodedTrue})
 	case e.term.op == termConstant && classOf(e.term.value) == classBool:
 		return truth(e.term.value[0] == encodedTrue[0]), nil
