@@ -33,6 +33,8 @@ type txRetryState struct {
 	// related has the other keys that it has read and written. Their queues are merged with that one.
 	related []txnKey
 	losses  int
+	// staleIn is the last batch that has refused the transaction with errBatchStale.
+	staleIn *txBatch
 	// patience is how long a batch has to wait for it, if that is more than txRunTimeout.
 	patience time.Duration
 	// committedOnly disables speculative reads: the transaction waits until those before it have
@@ -219,6 +221,11 @@ func (tx *Tx) sendInBatch(parts []*cluster.TxnPart, writes bool) (sent bool, err
 	case errors.Is(err, errBatchFull):
 		return true, tx.retryOnCommitted()
 	case err != nil:
+		// A retry does not pause, and may be admitted to the same batch. If that did not help, it needs a new one.
+		if state.staleIn == r {
+			r.close()
+		}
+		state.staleIn = r
 		tx.lostAt(tx.order[r.staleIndex(tx.order)].key)
 		return true, ErrConflict
 	}
