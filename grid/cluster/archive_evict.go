@@ -50,7 +50,7 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 			if err != nil {
 				return err
 			}
-			// The limit is for all groups together. One without entries is pinned, and has to wait for the others.
+			// The limit is for all groups together. A group with nothing to evict has to wait for the others.
 			crowded[def.ID] = crowdedSpace{full: pinned && use.above(archiveHold) && a.member.pinnedEverywhere(ctx, def.ID)}
 			if pinned {
 				continue

@@ -52,11 +52,9 @@ const pinnedTime = 100 * time.Millisecond
 func (n *localNode) pinnedEverywhere(ctx context.Context, id space.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pinnedTime)
 	defer cancel()
-	for i := range n.groups {
-		if h := n.groups[i].Load(); h != nil {
-			if pinned, err := h.pinned(ctx, id); err != nil || !pinned {
-				return false
-			}
+	for h := range n.replicas() {
+		if pinned, err := h.pinned(ctx, id); err != nil || !pinned {
+			return false
 		}
 	}
 	return true
