@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -16,13 +17,15 @@ const (
 	// refillTo is the percentage of its memory share up to which a space with a limit is refilled. It
 	// is well below archiveTo, so that entries are not loaded only to be evicted again.
 	refillTo = 50
+	// refillOverhead is an upper estimate of the bytes that an entry takes beside its key and value.
+	refillOverhead = 128
 	// refillTime is the time after which a round starts no more loads, since they delay the leader's
 	// other work.
 	refillTime = 20 * time.Millisecond
 	// refillPage limits the entries that one command loads.
 	refillPage = 1000
 	// refillRest is the backoff of a scan in rounds (ten seconds). It applies after no store
-	// answered, or after a full pass found none of the archived entries.
+	// answered, after an entry did not fit, or after a full pass found none of the archived entries.
 	refillRest = 100
 )
 
@@ -44,11 +47,15 @@ func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) erro
 		}
 		for i := range s.Spaces {
 			id := s.Spaces[i].ID
-			for a.hasRoom(p.Partition, id, len(s.Table)) && a.refills[clockHand{p.ID(), id}].rest <= round {
+			for a.refills[clockHand{p.ID(), id}].rest <= round {
+				room := a.roomOf(p.Partition, id, len(s.Table))
+				if room.wanted <= 0 {
+					break
+				}
 				if time.Since(begun) > refillTime {
 					return nil
 				}
-				if err := a.refillSome(ctx, l, round, p, id); err != nil {
+				if err := a.refillSome(ctx, l, round, p, id, room); err != nil {
 					a.refills[clockHand{p.ID(), id}] = refillScan{rest: round + refillRest}
 					return err
 				}
@@ -58,17 +65,35 @@ func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) erro
 	return nil
 }
 
-// hasRoom reports whether a space has archived entries and memory to load them into.
-func (a *archiver) hasRoom(p *space.Partition, id space.ID, partitions int) bool {
+// refillRoom is how many bytes one command may load into a partition. Without this bound a page could fill the space,
+// which would then be evicted and refilled without end, while writes wait for room.
+type refillRoom struct {
+	wanted int64 // up to refillTo; the last entry may exceed it
+	most   int64 // up to archiveTo, which no entry may exceed
+}
+
+// roomOf returns the room for the archived entries of a space, and none if there are no such entries.
+func (a *archiver) roomOf(p *space.Partition, id space.ID, partitions int) refillRoom {
 	if p.ArchivedCount(id) == 0 || a.member.shortOfMemory() {
-		return false
+		return refillRoom{}
 	}
 	limit := p.MemoryLimit(id)
-	return limit == 0 || p.Resident(id) < limit/int64(partitions)*refillTo/100 && !a.member.useOf(id, limit).above(refillTo)
+	if limit == 0 {
+		return refillRoom{wanted: maxLookupBytes, most: math.MaxInt64}
+	}
+	share, resident := limit/int64(partitions), p.Resident(id)
+	if resident >= share*refillTo/100 {
+		return refillRoom{} // saves the sum over all partitions
+	}
+	use := a.member.useOf(id, limit)
+	upTo := func(percent int64) int64 {
+		return min(share*percent/100-resident, use.limit*percent/100-use.resident)
+	}
+	return refillRoom{wanted: min(upTo(refillTo), maxLookupBytes), most: upTo(archiveTo)}
 }
 
 // refillSome advances a scan by one page.
-func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, p *hostedPartition, id space.ID) error {
+func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, p *hostedPartition, id space.ID, room refillRoom) error {
 	at := clockHand{p.ID(), id}
 	walk := a.refills[at]
 	q := Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
@@ -80,7 +105,10 @@ func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, 
 	if err != nil {
 		return err
 	}
-	stored, behind := missingOf(p.Partition, id, &b)
+	stored, behind, tooLarge := missingOf(p.Partition, id, &b, room)
+	if tooLarge {
+		walk.rest = round + refillRest
+	}
 	if len(stored) > 0 {
 		walk.loaded = true
 		if err := a.proposeSystem(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
@@ -97,19 +125,22 @@ func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, 
 	return nil
 }
 
-// missingOf returns the entries of a page that are not in memory, as many as fit in one command. It
-// also returns the last key scanned, which is nil after the last page.
-func missingOf(p *space.Partition, id space.ID, b *Browsed) (stored []space.Stored, behind []byte) {
-	size := 0
+// missingOf returns the entries of a page that are not in memory, as many as there is room for. It also returns the
+// last key scanned, which is nil after the last page. It stops behind an entry that is too large, and reports that.
+func missingOf(p *space.Partition, id space.ID, b *Browsed, room refillRoom) (stored []space.Stored, behind []byte, tooLarge bool) {
+	size := int64(0)
 	for _, e := range b.Entries {
-		if size >= maxLookupBytes {
-			return stored, behind
+		if size >= room.wanted {
+			return stored, behind, false
 		}
 		behind = e.Key
-		if _, code := p.Get(id, e.Key); code == space.CodeArchived {
-			stored = append(stored, space.Stored{Key: e.Key, Found: true, Entry: e})
-			size += len(e.Key) + len(e.Value)
+		if _, code := p.Get(id, e.Key); code != space.CodeArchived {
+			continue
 		}
+		if size += int64(refillOverhead + len(e.Key) + len(e.Value)); size > room.most {
+			return stored, behind, true
+		}
+		stored = append(stored, space.Stored{Key: e.Key, Found: true, Entry: e})
 	}
-	return stored, b.Next
+	return stored, b.Next, false
 }

@@ -129,8 +129,19 @@ func (s *memoryStore) Lookup(_ context.Context, gets []Get, _ int) ([]Found, spa
 }
 
 // Browse implements Archive.
-func (s *memoryStore) Browse(context.Context, space.PartitionID, space.ID, []byte, space.Seq, func(*space.Entry) bool) (space.Position, error) {
-	return space.Position{}, errors.New("this store is read by key only")
+func (s *memoryStore) Browse(_ context.Context, p space.PartitionID, id space.ID, behind []byte, least space.Seq, fn func(*space.Entry) bool) (space.Position, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.rows[p]
+	if r == nil {
+		return space.Position{}, errors.New("the store does not have the partition")
+	}
+	for _, key := range slices.Sorted(maps.Keys(r.Spaces[id])) {
+		if e := r.Spaces[id][key]; r.At.Seq < least || key > string(behind) && !fn(&e) {
+			break
+		}
+	}
+	return r.At, nil
 }
 
 // ReadEntries implements Archive.
