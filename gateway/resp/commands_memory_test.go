@@ -130,10 +130,14 @@ func TestFullCacheRefusesAtOnce(t *testing.T) {
 			p.expect("CONFIG SET maxmemory 1mb;CONFIG SET maxmemory-policy "+policy, `\+OK;\+OK`)
 			time.Sleep(time.Second)
 			began := time.Now()
-			stored := p.each("SET k%d "+cacheValue, 0, 2*cacheKeys, "+OK")
-			// Two batches may pass the limit: the one in flight, and the one before it, which a leader's replicas of the
-			// other groups have yet to apply.
-			if waited := time.Since(began); stored < cacheKeys*9/10 || stored > cacheKeys+2*10 || waited > time.Second { // virtual time
+			const batch = 10 // may pass the limit, since it is admitted before it is applied
+			stored := 0
+			for i := 0; i < 2*cacheKeys; i += batch {
+				// A leader measures its replicas of the other groups too, and a replica outside the quorum can lag by any amount.
+				synctest.Wait()
+				stored += p.each("SET k%d "+cacheValue, i, i+batch, "+OK")
+			}
+			if waited := time.Since(began); stored < cacheKeys*9/10 || stored > cacheKeys+batch || waited > time.Second { // virtual time
 				t.Errorf("%s: %d writes have succeeded in %v", policy, stored, waited)
 			}
 			p.expect("SET new 1", `-OOM the data of the Redis databases has reached maxmemory.*nothing was changed.*`)
