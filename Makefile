@@ -92,10 +92,11 @@ fmt: ## check that the Go files are in their standard form
 vet: ## run go vet
 	$(GO) vet -tags proof ./...
 
-verify: ## check the downloaded modules against go.sum, in all modules
+verify: ## check the downloaded modules against go.sum, and that the module of the benchmarks' peers still builds
 	$(GO) mod verify
 	cd tools && $(GO) mod verify
 	cd tools/dist && $(GO) mod verify
+	cd bench/peers && $(GO) vet ./...
 
 rules: ## check the import rules and the rest of internal/proof/lint
 	$(GO) test -count=1 ./internal/proof/lint
