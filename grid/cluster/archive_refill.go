@@ -17,8 +17,6 @@ const (
 	// refillTo is the percentage of its memory share up to which a space with a limit is refilled. It
 	// is well below archiveTo, so that entries are not loaded only to be evicted again.
 	refillTo = 50
-	// refillOverhead is an upper estimate of the bytes that an entry takes beside its key and value.
-	refillOverhead = 128
 	// refillTime is the time after which a round starts no more loads, since they delay the leader's
 	// other work.
 	refillTime = 20 * time.Millisecond
@@ -137,7 +135,7 @@ func missingOf(p *space.Partition, id space.ID, b *Browsed, room refillRoom) (st
 		if _, code := p.Get(id, e.Key); code != space.CodeArchived {
 			continue
 		}
-		if size += int64(refillOverhead + len(e.Key) + len(e.Value)); size > room.most {
+		if size += int64(entryOverheadBytes + len(e.Key) + len(e.Value)); size > room.most {
 			return stored, behind, true
 		}
 		stored = append(stored, space.Stored{Key: e.Key, Found: true, Entry: e})

@@ -30,6 +30,8 @@ const (
 	evictAgain = 5 * time.Millisecond
 	// evictPatience is how long writes wait for other leaders to delete colder entries, before this member deletes its own.
 	evictPatience = 3 * dutyEvery
+	// entryOverheadBytes is an upper estimate of the memory that an entry takes beside its key and value.
+	entryOverheadBytes = 128
 )
 
 // evictor keeps the spaces that have an eviction policy within their limits. There is one on each member.
@@ -90,8 +92,7 @@ func (e *evictor) crowded(ops []space.Op) (ids []space.ID) {
 
 // mayAdd estimates the bytes that an operation adds, to tell when a pool has to be measured again.
 func mayAdd(o *space.Op) int64 {
-	const perEntry = 128
-	bytes := int64(perEntry + len(o.Key) + len(o.Value))
+	bytes := int64(entryOverheadBytes + len(o.Key) + len(o.Value))
 	for i := range o.Mutations {
 		bytes += int64(len(o.Mutations[i].Arg)) + int64(o.Mutations[i].Offset)
 	}
