@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/shopspring/decimal"
 
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/gateway/web"
@@ -42,6 +43,27 @@ func concierge() *processingunit.Unit {
 	u := processingunit.New("desk")
 	processingunit.Service[booking, string]{Unit: "desk", Name: "greet"}.Handle(u, func(_ context.Context, b booking) (string, error) { return "hi " + b.Guest, nil })
 	processingunit.Handle(u, "log", func(_ context.Context, _ *grid.Txn, n int) (int, error) { return n, nil })
+	return u
+}
+
+type bill struct {
+	Total decimal.Decimal               `grid:"total,decimal"`
+	Text  string                        `grid:"text,decimal"`
+	Lines []map[string]*decimal.Decimal `grid:"lines"`
+	Rate  float64                       `grid:"rate"`
+}
+
+// A float64 would end these amounts in 8. The rate is a float, and is rounded.
+const (
+	billJSON = `{"total":99999999999999.99,"text":99999999999999.99,"lines":[{},{"tea":99999999999999.99}],"rate":99999999999999.99}`
+	billRead = "99999999999999.99 99999999999999.99 99999999999999.99 99999999999999.98"
+)
+
+func cashier() *processingunit.Unit {
+	u := processingunit.New("till")
+	processingunit.Service[bill, string]{Unit: "till", Name: "read"}.Handle(u, func(_ context.Context, b bill) (string, error) {
+		return fmt.Sprintf("%v %s %v %.2f", b.Total, b.Text, b.Lines[1]["tea"], b.Rate), nil
+	})
 	return u
 }
 
@@ -96,7 +118,7 @@ func TestHandlersAtThePorts(t *testing.T) {
 	ctx, quiet := t.Context(), slog.New(slog.DiscardHandler)
 	g := must(grid.Open(ctx, grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Logger: quiet}))
 	defer g.Close()
-	must(0, errors.Join(hotel().Deploy(ctx, g), concierge().Deploy(ctx, g)))
+	must(0, errors.Join(hotel().Deploy(ctx, g), concierge().Deploy(ctx, g), cashier().Deploy(ctx, g)))
 	remote := must(grid.Dial(ctx, g.Node().Addr()))
 	defer remote.Close()
 	defer http.DefaultClient.CloseIdleConnections()
@@ -126,6 +148,7 @@ func TestHandlersAtThePorts(t *testing.T) {
 			{"hotel/rate", `{"request":1}`, "400 ", "is a method"},
 			{"hotel/count", `{}`, `200 {"response":4}`},
 			{"desk/greet", `{"request":{"guest":"ann","other":1}}`, `200 {"response":"hi ann"}`},
+			{"till/read", `{"request":` + billJSON + `}`, "200 ", billRead},
 			{"desk/greet", `{"key":"k"}`, "404 ", "call it without a key"},
 			{"hotel/bookk", `{}`, "400 ", `did you mean \"book\"`},
 			{"hotle/book", `{"key":7}`, "404 ", `did you mean \"hotel\"`},
@@ -162,4 +185,5 @@ func TestHandlersAtThePorts(t *testing.T) {
 	has(call("book", "", `{"room":7}`, "ID", "a"), `"room":7`)
 	has(call("book", "7", `{"room":7,"guest":"bob"}`, "ID", "a"), "id-reused") // both forms have the same key
 	has(call("bok", "7", `{}`), "NOHANDLER", `did you mean "book"`)
+	has(fmt.Sprint(client.Do(ctx, "SPACE.CALL", "till", "read", "", billJSON).Result()), billRead)
 }

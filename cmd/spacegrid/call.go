@@ -35,7 +35,8 @@ The exit status is 5 if the handler rejects the call, and 3 if the handler is un
 			if len(args) == 4 {
 				key = []byte(args[2])
 			}
-			request, err := msgp.FromJSON(nil, []byte(args[len(args)-1]))
+			text := []byte(args[len(args)-1])
+			request, err := msgp.FromJSON(nil, text)
 			if err != nil {
 				return cli.Usagef("the request is not JSON that the grid can store: %v", err)
 			}
@@ -44,14 +45,17 @@ The exit status is 5 if the handler rejects the call, and 3 if the handler is un
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				call := &unitcall.Call{Unit: args[0], Handler: args[1], Key: key, Request: request}
+				if err := call.KeepDecimals(ctx, g, text); err != nil {
+					return err
+				}
 				if each {
 					return a.showParts(ctx, g, id, call)
 				}
 				return a.showResponse(call.Do(ctx, g, func(key []byte) ([]byte, error) {
 					if c.Flags().Changed("id") {
-						return g.CallOnce(ctx, id, call.Unit, call.Handler, key, request)
+						return g.CallOnce(ctx, id, call.Unit, call.Handler, key, call.Request)
 					}
-					return g.Call(ctx, call.Unit, call.Handler, key, request)
+					return g.Call(ctx, call.Unit, call.Handler, key, call.Request)
 				}))
 			})
 		},

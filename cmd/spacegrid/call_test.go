@@ -29,7 +29,8 @@ func TestCall(t *testing.T) {
 	processingunit.Handle(u, "load", func(context.Context, *grid.Txn, int) (any, error) { return nil, grid.ErrLoading })
 	processingunit.Service[int, any]{Unit: "shop", Name: "charge"}.Handle(u, func(context.Context, int) (any, error) { return nil, grid.ErrStale })
 	type item struct {
-		ID string `grid:"id,key"`
+		ID    string `grid:"id,key"`
+		Price string `grid:"price,decimal,omitempty"`
 	}
 	processingunit.Method[item, item]{Unit: "shop", Name: "echo"}.Handle(u, func(_ context.Context, _ *grid.Tx, i item) (item, error) { return i, nil })
 	if err := u.Deploy(t.Context(), g); err != nil {
@@ -44,6 +45,7 @@ func TestCall(t *testing.T) {
 		{"add k {", "is not JSON", 2}, {"add k 1 --id=", "0 bytes", 2}, {"other k 1", "no such unit or handler", 3},
 		{"load k 1", "safe to retry", 6}, {"charge 1", "not undone", 6},
 		{`echo {"id":"k"}`, `{"id":"k"}`, 0}, {"echo {}", "set its field in the request", 2}, {"ehco {}", `did you mean "echo"?`, 3},
+		{`echo {"id":"k","price":99999999999999.99}`, `"price":"99999999999999.99"`, 0},
 	} {
 		var out strings.Builder
 		status := run(t.Context(), strings.Fields("--addr "+g.Node().Addr()+" call shop "+c.args), nil, &out, &out)

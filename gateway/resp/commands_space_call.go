@@ -29,11 +29,15 @@ func spaceCall(cs *connState, c Command) {
 	// Clone the key, because an abandoned handler may still use it after the command has returned.
 	unit, handler, key := string(c.Args[1]), string(c.Args[2]), bytes.Clone(c.Args[3])
 	call := unitcall.Call{Unit: unit, Handler: handler, Key: key, Request: request}
+	if err := call.KeepDecimals(cs.ctx, cs.commands.grid, c.Args[4]); err != nil {
+		cs.fail(err)
+		return
+	}
 	response, err := call.Do(cs.ctx, cs.commands.grid, func(key []byte) ([]byte, error) {
 		if once {
-			return cs.commands.grid.CallOnce(cs.ctx, string(c.Args[6]), unit, handler, key, request)
+			return cs.commands.grid.CallOnce(cs.ctx, string(c.Args[6]), unit, handler, key, call.Request)
 		}
-		return cs.commands.grid.Call(cs.ctx, unit, handler, key, request)
+		return cs.commands.grid.Call(cs.ctx, unit, handler, key, call.Request)
 	})
 	text := []byte("null")
 	if len(response) > 0 {

@@ -46,10 +46,13 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	call := unitcall.Call{Unit: r.PathValue("unit"), Handler: r.PathValue("handler"), Key: key, Request: request}
-	if each, _ := strconv.ParseBool(r.URL.Query().Get("each")); each {
-		return call.Explain(r.Context(), s.grid, s.scatterEach(w, r, key, request))
+	if err := call.KeepDecimals(r.Context(), s.grid, in.Request); err != nil {
+		return err
 	}
-	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) { return s.call(r, key, request) })
+	if each, _ := strconv.ParseBool(r.URL.Query().Get("each")); each {
+		return call.Explain(r.Context(), s.grid, s.scatterEach(w, r, key, call.Request))
+	}
+	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) { return s.call(r, key, call.Request) })
 	if len(in.Key) == 0 && errors.Is(err, grid.ErrUnknownHandler) { // 400, as for a method without its key
 		return invalid(detail(err), "GET /openapi.json lists the handlers")
 	} else if err != nil {

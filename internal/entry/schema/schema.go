@@ -4,6 +4,8 @@
 // that it does not know: they stand for any value.
 package schema
 
+import "slices"
+
 // Kind is the JSON form of a value.
 type Kind string
 
@@ -28,6 +30,27 @@ const (
 type Schema struct {
 	Root    Type         `json:"root"`
 	Structs []StructType `json:"structs,omitempty"`
+}
+
+// KindAt returns the kind of the value to which a path of names and list positions leads, or Any if s has none there.
+func (s *Schema) KindAt(steps []string) Kind {
+	t := s.Root
+	for _, step := range steps {
+		switch {
+		case t.Elem != nil:
+			t = *t.Elem
+		case t.Kind == Struct && uint(t.Struct) < uint(len(s.Structs)):
+			fields := s.Structs[t.Struct].Fields
+			at := slices.IndexFunc(fields, func(f Field) bool { return f.Name == step })
+			if at < 0 {
+				return Any
+			}
+			t = fields[at].Type
+		default:
+			return Any
+		}
+	}
+	return t.Kind
 }
 
 // Type is the form of one value.

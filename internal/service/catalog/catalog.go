@@ -53,6 +53,15 @@ func (c Catalog) Merge(other Catalog) {
 	}
 }
 
+// Handler returns the description of a handler.
+func (c Catalog) Handler(unit, name string) (h Handler, found bool) {
+	at, found := c.find(unit, name)
+	if found {
+		h = c[unit][at]
+	}
+	return h, found
+}
+
 func (c Catalog) find(unit, name string) (at int, found bool) {
 	return slices.BinarySearchFunc(c[unit], name, func(h Handler, name string) int { return cmp.Compare(h.Name, name) })
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/entry/schema"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 )
@@ -49,6 +50,17 @@ func (d *Dispatcher) Handlers(ctx context.Context) (all Handlers, err error) {
 	}
 	keepCallable(ctx, all.Units) // the user of a port may have fewer rights than a client's handle
 	return all, nil
+}
+
+// RequestSchema describes the request of a handler, or returns the zero Schema if no instance describes it. Unless this
+// process runs the handler, it blocks as Handlers does.
+func (d *Dispatcher) RequestSchema(ctx context.Context, unit, name string) (schema.Schema, error) {
+	if h, found := d.ownHandlers().Handler(unit, name); found {
+		return h.Request, nil
+	}
+	all, err := d.Handlers(ctx)
+	h, _ := all.Units.Handler(unit, name)
+	return h.Request, err
 }
 
 // Advice says which handler a call with an unknown one may have meant, or returns "" if that is not known.
@@ -104,14 +116,19 @@ func (d *Dispatcher) gatherHandlers(ctx context.Context) Reply {
 	return replyJSON(all)
 }
 
-// handlersHere describes the handlers of this process and of its workers.
-func (d *Dispatcher) handlersHere(ctx context.Context) handlersReport {
-	report := handlersReport{Own: catalog.Catalog{}, Workers: Handlers{Units: catalog.Catalog{}}}
+func (d *Dispatcher) ownHandlers() catalog.Catalog {
+	own := catalog.Catalog{}
 	for _, h := range d.Hosted() {
 		if h.spec.Handlers != nil {
-			report.Own.Add(h.spec.Unit, h.spec.Handlers())
+			own.Add(h.spec.Unit, h.spec.Handlers())
 		}
 	}
+	return own
+}
+
+// handlersHere describes the handlers of this process and of its workers.
+func (d *Dispatcher) handlersHere(ctx context.Context) handlersReport {
+	report := handlersReport{Own: d.ownHandlers(), Workers: Handlers{Units: catalog.Catalog{}}}
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	workers := d.distinctWorkers()
