@@ -61,7 +61,7 @@ var keywords = map[string]keyword{
 var typed = map[string]tokenKind{"x": tokenBytes, "ts": tokenTime, "float": tokenFloat, "decimal": tokenDecimal}
 
 // timeHint is for those who write a time as another language does.
-const timeHint = `a time is written ts '2026-12-24T09:00:00Z', or as an argument: in JSON {"$time":"2026-12-24T09:00:00Z"}`
+const timeHint = `a time is written ts '2026-12-24T09:00:00Z', or as an argument: in JSON {"$time":"2026-12-24T09:00:00Z"}; a date is text, as in '2026-12-24'`
 
 // symbols are the signs of the language, longer ones first.
 var symbols = []string{"<=", ">=", "<>", "!=", "=", "<", ">", "(", ")", "[", "]", "{", "}", ",", ":", ".", "+", "-", "*", "/", "%"}

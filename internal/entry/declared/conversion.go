@@ -47,7 +47,11 @@ func convert(def *space.Definition, f space.Field, v []byte) ([]byte, error) {
 	if out := exactly(f.Type, v); out != nil {
 		return out, nil
 	}
-	return nil, refuse(def, "write "+forms[f.Type]+", or alter the field's type", "field %s is declared as %s and cannot hold %s", f.Path, f.Type, excerpt(v))
+	hint := "write " + forms[f.Type] + ", or alter the field's type"
+	if f.Type == predicate.String && msgp.KindOf(v) == msgp.Bytes {
+		hint += "; in Go, give a UUID the tag option text"
+	}
+	return nil, refuse(def, hint, "field %s is declared as %s and cannot hold %s", f.Path, f.Type, excerpt(v))
 }
 
 // exactly is convert for a value of another type; nil if anything would be lost or guessed.

@@ -36,12 +36,17 @@ func parseDate(b []byte) (time.Time, bool) {
 }
 
 // readDate sets a time from a date, and reports whether it did. The time is in UTC, because in a local zone it
-// could fall on another day. For the same reason the form Date also reads a stored time in UTC.
+// could fall on another day. For the same reason the form Date also reads a stored time in UTC, and the text of a
+// time in the zone that it names.
 func (p *Plan) readDate(b []byte, v reflect.Value) bool {
 	t, ok := parseDate(b)
 	if !ok && p.form == Date {
 		stored, _, err := msgp.ReadTime(b)
-		t, ok = stored.UTC(), err == nil
+		if t = stored.UTC(); err != nil {
+			text, _, _ := msgp.ReadString(b)
+			t, err = time.Parse(time.RFC3339Nano, string(text))
+		}
+		ok = err == nil
 	}
 	if ok {
 		v.Set(reflect.ValueOf(t).Convert(v.Type()))

@@ -78,7 +78,11 @@ func (p *Plan) misfit(b []byte, reason error) *fieldFailure {
 	if reason != nil {
 		detail += ": " + reason.Error()
 	}
-	return &fieldFailure{code: space.CodeWrongKind, detail: detail, hint: "correct the value, or use a Go type that holds it"}
+	hint := "correct the value, or use a Go type that holds it"
+	if p.kind == kindTime && msgp.KindOf(value) == msgp.String {
+		hint = `write a time with its zone, such as "2026-12-24T09:00:00Z", or a date`
+	}
+	return &fieldFailure{code: space.CodeWrongKind, detail: detail, hint: hint}
 }
 
 // stepOf returns the key of a map, at the start of b, as a step of a path.
