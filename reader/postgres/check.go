@@ -76,6 +76,11 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		c := t.resolved()
 		def := t.codec.Definition(c.Space)
 		d := source.Description{Key: def.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
+		for _, column := range t.codec.Columns {
+			if column.Type.IsUUID() && column.Name != def.Key {
+				d.UUIDs = append(d.UUIDs, column.Name)
+			}
+		}
 		d.Limits, err = c.limitsOf(t.codec.Table)
 		p.add(err)
 		p.add(t.checkIndexes())

@@ -179,8 +179,10 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = fmt.Sprintf("belongs to reader %q", old.Source.Reader)
 	case old.Shape == space.ShapeBytes:
 		problem = "holds bytes, not fields"
-	case old.Key != "" && old.Key != def.Key, old.Routing != def.Routing:
-		problem = "takes its keys from other fields than the table"
+	case old.Routing != def.Routing:
+		problem = "has a routing field, and a reader routes by the key alone; use another space, or import the table and add a sink"
+	case old.Key != "" && old.Key != def.Key:
+		problem = fmt.Sprintf("takes its keys from other fields than the table: from %s; use another space, or let the reader create it", old.Key)
 	case old.Together:
 		problem = "keeps its keys together"
 	case old.SharedLimit && old.MemoryLimit > 0 && (!old.Evict.Deletes() || !def.Source.OnMiss):

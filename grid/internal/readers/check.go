@@ -78,7 +78,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		}
 		c.Spaces, c.Notes = append(c.Spaces, space.AppendDefinition(nil, &def)), append(c.Notes, d.Notes...)
 		if have, exists := m.router.State().Space(t.Space); exists && have.Source.Number == 0 {
-			c.Notes = append(c.Notes, keptDefinition(have, &def)...)
+			c.Notes = append(c.Notes, keptDefinition(have, &def, d.UUIDs)...)
 		}
 	}
 	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {

@@ -10,8 +10,9 @@ import (
 )
 
 // keptDefinition returns notes on what an existing space lacks of the definition that a reader would give a new one. The reader
-// does not add it, because declared types can refuse writes of the program that has created the space.
-func keptDefinition(have, want *space.Definition) (notes []string) {
+// does not add it, because declared types can refuse writes of the program that has created the space. uuids
+// names the fields that the table fills with UUIDs.
+func keptDefinition(have, want *space.Definition, uuids []string) (notes []string) {
 	var indexes, fields, inexact []string
 	for _, x := range want.Indexes {
 		serves := func(y space.Index) bool { return slices.Equal(x.Fields, y.Fields) && (y.Ordered || !x.Ordered) }
@@ -23,7 +24,7 @@ func keptDefinition(have, want *space.Definition) (notes []string) {
 		}
 	}
 	for _, f := range want.Fields {
-		if slices.ContainsFunc(have.Fields, func(g space.Field) bool { return g.Path == f.Path }) {
+		if declares(have, f.Path) {
 			continue
 		}
 		// All are listed, since filters can name only declared fields once there are some.
@@ -40,7 +41,33 @@ func keptDefinition(have, want *space.Definition) (notes []string) {
 		notes = append(notes, fmt.Sprintf("space %s exists, and declares no type for %s, so text that is written or compared there stays text, "+
 			"and filters can miss entries; to declare the columns: %s", have.Name, strings.Join(inexact, ", "), alter+strings.Join(fields, " ")))
 	}
+	undeclared := slices.DeleteFunc(slices.Clone(uuids), func(name string) bool { return declares(have, name) })
+	if len(undeclared) > 0 {
+		notes = append(notes, fmt.Sprintf("space %s gets the UUIDs of %s as strings; give a Go field for them the tag option text, "+
+			"or it is written as bytes, and filters miss those entries", have.Name, strings.Join(undeclared, ", ")))
+	}
+	if missing := fieldsWithoutColumn(have, want); len(missing) > 0 {
+		notes = append(notes, fmt.Sprintf("space %s declares %s, for which the reader has no column, so Go reads zero there in every "+
+			"loaded entry; give the field the name of its column", have.Name, strings.Join(missing, ", ")))
+	}
 	return notes
+}
+
+// fieldsWithoutColumn returns the declared fields of an existing space that no column of the table fills.
+func fieldsWithoutColumn(have, want *space.Definition) (missing []string) {
+	if len(want.Fields) == 0 { // the table has more columns than a space can declare
+		return nil
+	}
+	for _, f := range have.Fields {
+		if column, _, _ := strings.Cut(f.Path, "."); !declares(want, f.Path) && !declares(want, column) {
+			missing = append(missing, f.Path)
+		}
+	}
+	return missing
+}
+
+func declares(def *space.Definition, path string) bool {
+	return slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == path })
 }
 
 // shellWord quotes a word for a POSIX shell.

@@ -242,3 +242,6 @@ func appendBoolText(dst, value []byte) ([]byte, error) {
 	}
 	return dst, errors.New("the value is not a boolean such as true, f or 1")
 }
+
+// IsUUID reports whether the type is uuid, or a domain over it.
+func (t *Type) IsUUID() bool { return t.kind == kindUUID }

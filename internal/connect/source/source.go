@@ -83,6 +83,8 @@ type Description struct {
 	Key     string
 	Fields  []space.Field
 	Indexes []space.Index
+	// UUIDs names the fields that hold UUIDs, as strings.
+	UUIDs []string
 	// Rows and Bytes estimate what a scan returns: the rows, and the sum of their keys and values.
 	Rows, Bytes int64
 	// Limits are what the space enforces. See Limiter.
