@@ -3,6 +3,7 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -94,6 +95,8 @@ func explain(err error) error {
 		return err
 	}
 	switch {
+	case pg.Code == "42501" && strings.Contains(pg.Message, "for database"):
+		return &SchemaError{Table: tableOf(pg), Problem: pg.Message, Hint: "grant the writer's role CREATE on the database, or create the sink's schema for it", Err: err}
 	case pg.Code == "42501":
 		return &SchemaError{Table: tableOf(pg), Problem: pg.Message, Hint: "grant the writer's role what it needs", Err: err}
 	case pg.Code[:2] == "42", pg.Code[:2] == "3F", pg.Code == "0A000":

@@ -173,6 +173,16 @@ func (s *postgresSettings) writer() postgres.Config {
 	return postgres.Config{Schema: s.Schema, Mappings: s.Mappings, Journal: s.Journal, CheckOnly: s.CheckOnly}
 }
 
+// unlistedMappings returns the mapped spaces that a sink of the listed ones never gets. Without a list it gets all.
+func (s *postgresSettings) unlistedMappings(listed []string) (spaces []string) {
+	for _, m := range s.Mappings {
+		if len(listed) > 0 && !slices.Contains(listed, m.Space) {
+			spaces = append(spaces, m.Space)
+		}
+	}
+	return spaces
+}
+
 // PostgresConfig returns the configuration of the writer that settings describe, with the
 // connection string as this process finds it.
 func PostgresConfig(text string) (postgres.Config, error) {
@@ -235,6 +245,10 @@ func openPostgres(_ context.Context, from grid.SinkSettings) (datapump.Sink, err
 	pipe, err := pipeOf(s.Filter)
 	if err != nil {
 		return nil, err
+	}
+	if unfed := s.unlistedMappings(from.Spaces); len(unfed) > 0 && from.Logger != nil {
+		from.Logger.Warn("postgres: the sink has mappings for spaces that it does not list, so their tables stay empty; "+
+			"remove the sink, and add it again with those spaces", "spaces", strings.Join(unfed, ","))
 	}
 	c := s.writer()
 	c.Name, c.Partitions, c.Logger, c.OnSetBack = from.Name, from.Partitions, from.Logger, from.Refence

@@ -55,6 +55,19 @@ filter:
 	}
 }
 
+func TestUnlistedMappings(t *testing.T) {
+	s, err := parsePostgres("dsn: env:DB\nmappings: [{space: orders, table: orders}, {space: events, table: events}]")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := s.unlistedMappings([]string{"orders"}); len(got) != 1 || got[0] != "events" {
+		t.Errorf("with a list: %q", got)
+	}
+	if got := s.unlistedMappings(nil); got != nil {
+		t.Errorf("without one: %q", got)
+	}
+}
+
 // What a database is given is described by what is meant, not by how it is written.
 func TestPostgresContent(t *testing.T) {
 	content := func(config string, spaces ...string) string {
