@@ -16,7 +16,11 @@ theme:
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
+plugins:
+  - search:
+      separator: '[\s\-,:=()\[\]{}"`/$]+|\.(?!\d)' # also inside code, such as Config.Streams
 extra_css: [site.css]
+extra_javascript: [site.js]
 markdown_extensions:
   - pymdownx.superfences
   - toc:
