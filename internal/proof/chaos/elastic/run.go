@@ -239,7 +239,11 @@ func (r *run) step(name string, acts ...act) act {
 		}
 		st.Bytes, st.Moved = r.copied()-copied, after.Moved-min(before.Moved, after.Moved)
 		r.result.Steps = append(r.result.Steps, st)
-		r.Told("%-22s %6.1f s  %5d MiB copied  %3d partitions moved  p99 %6.1f ms  worst %7.1f ms", name, st.Seconds, st.Bytes>>20, st.Moved, st.P99, st.Worst)
+		latencies := ""
+		if st.Timed > 0 {
+			latencies = fmt.Sprintf("  p99 %6.1f ms  worst %7.1f ms", st.P99, st.Worst)
+		}
+		r.Told("%-22s %6.1f s  %5d MiB copied  %3d partitions moved%s", name, st.Seconds, st.Bytes>>20, st.Moved, latencies)
 		if st.Disturbed > 0 {
 			r.Told("%-22s p99 %.1f ms without %d of %d requests, in whose seconds the host kept back a fifth of the processors", "", st.P99Undisturbed, st.Disturbed, st.Timed)
 		}

@@ -65,7 +65,7 @@ func TestMemoryFillsUp(t *testing.T) {
 			s.must(s.do(c, "FLUSHDB").Err())
 		}
 		resumed := s.awaitRoom()
-		t.Logf("%s: refused at %d MiB of data; writes resumed %v after the delete; peak so far %d MiB",
+		t.Logf("%s: refused at %d MiB of data; memory back to normal %v after the delete; peak so far %d MiB",
 			load.name, len(acked)*load.size/mib, resumed, s.checkPeak())
 	}
 }
