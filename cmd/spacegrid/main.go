@@ -65,6 +65,9 @@ Try it:
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
+	root.Version = buildVersion().Version
+	root.SetVersionTemplate("spacegrid {{.Version}}\n")
+	root.Flags().Bool("version", false, "print the version") // cobra's own flag would also take -v
 	a.Flags.Register(root)
 	root.AddCommand(
 		a.devCommand(), a.serveCommand(), isolated(demo.Command(a.App, a.member)), isolated(trial.Command(a.App)),

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -182,7 +183,7 @@ func (a *app) showPumps(ctx context.Context, g *grid.Grid) error {
 	err := a.Show(nil, t)
 	for i := range lines {
 		for _, text := range lines[i].advice() {
-			if _, wrote := io.WriteString(a.Out, cli.Printable("! "+lines[i].name+": "+text)+"\n"); err == nil {
+			if _, wrote := io.WriteString(a.Out, cli.Printable("! "+lines[i].name+": "+strings.ReplaceAll(text, "\n", " "))+"\n"); err == nil {
 				err = wrote
 			}
 		}

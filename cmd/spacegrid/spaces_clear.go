@@ -33,8 +33,8 @@ has no time limit unless you give --timeout.
 
 Watches and sinks get every removal, with the cause "cleared"; waiting jobs and the entries
 of a space with an archive have the cause "deleted". A PostgreSQL sink follows its
-delete_on: by default it deletes the rows in tables that it has created, and keeps those
-of cleared entries in existing tables. If the cause "deleted" would delete such rows, the
+delete_on: by default it deletes their rows, but keeps those of cleared entries in a table
+that is mapped with existing: true. If the cause "deleted" would delete such rows, the
 command refuses. It also refuses the space of a reader.`,
 		Example: `  spacegrid space clear carts --yes`,
 		Args:    cobra.ExactArgs(1),

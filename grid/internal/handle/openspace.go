@@ -110,8 +110,9 @@ func missingIndexes(l *typed.Layout, def, wanted *space.Definition) ([]space.Ind
 			has = fmt.Sprintf("%q", role.has)
 		}
 		return nil, &control.Error{
-			Code:   control.CodeSpaceConflict,
-			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q", role.name, def.Name, has, l.GoType, role.want),
+			Code: control.CodeSpaceConflict,
+			Detail: fmt.Sprintf("the %s of space %q is %s, that of %s is %q, and it cannot be altered: change the tag back, or copy the entries to a new space",
+				role.name, def.Name, has, l.GoType, role.want),
 		}
 	}
 	var missing []space.Index

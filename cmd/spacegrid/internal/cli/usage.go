@@ -10,6 +10,9 @@ import (
 // suggestDistance is by how many letters a command may be mistyped and still be suggested.
 const suggestDistance = 2
 
+// synonyms maps the words of other programs to the names of subcommands.
+var synonyms = map[string]string{"ls": "list", "rm": "remove", "drop": "remove", "delete": "remove"}
+
 // ExplainArgs has a command, and all below it, answer arguments that they do not take with
 // what they do take.
 func ExplainArgs(c *cobra.Command) {
@@ -42,9 +45,14 @@ func ExplainArgs(c *cobra.Command) {
 // suggestions returns what may be meant by an unknown subcommand of c. A word that a command has in SuggestFor, or that names a
 // command one level down, beats one with a similar spelling.
 func suggestions(c *cobra.Command, word string) []string {
+	if usual, ok := synonyms[word]; ok && c.HasParent() {
+		if like := suggestions(c, usual); len(like) > 0 {
+			return like
+		}
+	}
 	var named, below []string
 	for _, sub := range c.Commands() {
-		if slices.Contains(sub.SuggestFor, word) {
+		if sub.Name() == word || slices.Contains(sub.SuggestFor, word) {
 			named = append(named, sub.Name())
 		}
 		if slices.ContainsFunc(sub.Commands(), func(x *cobra.Command) bool { return x.Name() == word }) {

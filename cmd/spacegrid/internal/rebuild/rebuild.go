@@ -102,7 +102,7 @@ func (l *loop) rebuild(ctx context.Context, retry bool) {
 	recovered := l.failure != ""
 	if l.failure = ""; hash == l.hash && (l.running != nil || !retry) {
 		if retry || recovered {
-			l.notef("the program is unchanged")
+			l.notef("the program is unchanged, so it is not restarted")
 		}
 		return
 	}

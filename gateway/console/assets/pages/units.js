@@ -99,7 +99,7 @@ function Unit({ view, name, theme, query, reload }) {
         ['Role', (i) => (i.worker ? `worker of ${i.member}` : 'member'), 'dim'],
         ['State', (i) => html`<${State} is=${i.state} /> ${i.why}`],
         ['Version', (i) => [i.version, i.revision].filter(Boolean).join(' · ') || '–', 'dim'],
-        ['Running', (i) => `${short(i.running)} of ${count(i.runs)}`, 'number'],
+        ['Running', (i) => `${short(i.running && Math.round(i.running * 100) / 100)} of ${count(i.runs)}`, 'number'],
         ['Streams', (i) => count(i.streams), 'number'],
         ['Calls/s', (i) => short(i.completed), 'number'],
         ['CPU', (i) => `${Math.round(100 * i.cpu)}%`, 'number'],
