@@ -98,15 +98,18 @@ func (w *gridWriter) Close() error { return w.grid.Close() }
 // Injure implements Target: the members that lead take turns, so that every injury
 // is one of a leader, and some of the keys are led by it.
 func (s *Spacegrid) Injure(ctx context.Context, k Kind, _ string) (func(context.Context) error, error) {
-	led := s.lab.Leading(ctx)
+	// While a leadership is transferred, no member reports it. The writers' wait for that counts towards the gap.
 	var leaders []*lab.Member
-	for _, m := range s.lab.All() {
-		if len(led[m.Name()]) > 0 {
-			leaders = append(leaders, m)
+	err := lab.Poll(ctx, readyTime, "find a leader", func(ctx context.Context) error {
+		led := s.lab.Leading(ctx)
+		leaders = slices.DeleteFunc(slices.Clone(s.lab.All()), func(m *lab.Member) bool { return len(led[m.Name()]) == 0 })
+		if len(leaders) == 0 {
+			return errors.New("no member says that it leads")
 		}
-	}
-	if len(leaders) == 0 {
-		return nil, errors.New("failover: no member says that it leads")
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	victim := leaders[s.turn%len(leaders)]
 	s.turn++
