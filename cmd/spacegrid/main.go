@@ -45,6 +45,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 type app struct{ *cli.App }
 
 func (a *app) root() *cobra.Command {
+	var version bool
 	root := &cobra.Command{
 		Use:   "spacegrid",
 		Short: "A replicated in-memory data grid that streams its changes to a system of record",
@@ -61,13 +62,16 @@ Try it:
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          cobra.NoArgs,
-		RunE:          func(c *cobra.Command, _ []string) error { return c.Help() },
+		RunE: func(c *cobra.Command, _ []string) error {
+			if version {
+				return a.versionCommand().RunE(c, nil)
+			}
+			return c.Help()
+		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
-	root.Version = buildVersion().Version
-	root.SetVersionTemplate("spacegrid {{.Version}}\n")
-	root.Flags().Bool("version", false, "print the version") // cobra's own flag would also take -v
+	root.Flags().BoolVar(&version, "version", false, "print the version")
 	a.Flags.Register(root)
 	root.AddCommand(
 		a.devCommand(), a.serveCommand(), isolated(demo.Command(a.App, a.member)), isolated(trial.Command(a.App)),
