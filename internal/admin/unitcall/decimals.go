@@ -12,9 +12,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/schema"
 )
 
-// floatDigits is the number of significant digits that always survive in a float64.
-const floatDigits = 15
-
 // KeepDecimals converts text, the JSON of the request, once more if a float has rounded one of its numbers. Those that
 // the handler reads as decimals then keep their digits. Only such a request needs the handler's types, for which a
 // process without the unit asks the members. After an error, nothing was run.
@@ -45,7 +42,7 @@ func hasRoundedNumber(text []byte) (found bool) {
 			run = 0
 		}
 	}
-	if longest > floatDigits {
+	if longest > decimal.FloatDigits {
 		_, _ = msgp.FromJSONWithDigits(nil, text, func(_ []string, digits []byte) bool { // the caller has reported any error
 			found = found || isRounded(digits)
 			return false

@@ -64,11 +64,13 @@ func (n Number) AppendValue(dst []byte) []byte {
 	return msgp.AppendString(dst, n.Append(b[:0]))
 }
 
+// FloatDigits is the number of significant digits that always survive in a float64.
+const FloatDigits = 15
+
 // RoundedByFloat reports whether text is a number that a float64 would not give back: its shortest digits
 // are another number, or it is out of range.
 func RoundedByFloat(text []byte) bool {
-	const floatDigits = 15 // so many always survive
-	if n, ok := parseSmall(text); ok && magnitude(n.coefficient) < uint64(powers[floatDigits]) {
+	if n, ok := parseSmall(text); ok && magnitude(n.coefficient) < uint64(powers[FloatDigits]) {
 		return false
 	}
 	n, err := Parse(text)
