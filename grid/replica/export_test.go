@@ -67,3 +67,16 @@ func (g *Group) Depose() {
 	}
 	_ = in.trans.AppendEntries(self, "", request, &raft.AppendEntriesResponse{})
 }
+
+// CampaignNow makes raft start an election without a pre-vote.
+func (g *Group) CampaignNow() { g.current.Load().trans.campaignNow(func() bool { return true }) }
+
+// HearVoteRequest delivers the vote request of an early candidate whose log is empty.
+func (g *Group) HearVoteRequest(from ServerID, term uint64) error {
+	id := []byte(from.raftID())
+	request := &raft.RequestVoteRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: id, Addr: id},
+		Term:      term, LeadershipTransfer: true,
+	}
+	return g.current.Load().trans.RequestVote(g.cfg.Self.raftID(), "", request, &raft.RequestVoteResponse{})
+}

@@ -24,8 +24,9 @@ type leaderHint struct {
 	refused *candidateInfo // if nil, the hint is gone or report
 }
 
-// candidateInfo is the term and log position from a candidate's vote request.
+// candidateInfo is the sender, term and log position of a vote request.
 type candidateInfo struct {
+	id   raft.ServerID
 	term uint64
 	last logPosition // end of the candidate's log
 }
@@ -226,6 +227,9 @@ func (s *earlyCampaigner) campaign(l leaderLoss) {
 // Without it, two survivors would wait for another election timeout. The first one to time out was
 // refused because the second still considered the leader alive, and the second is refused in turn
 // because its log is shorter.
+//
+// The candidate is asked for a pre-vote first. Its request may be old: a connection delivers it when
+// a network partition heals, long after the candidate has won, and a campaign would depose it.
 func (s *earlyCampaigner) campaignAfterRefusal(c candidateInfo) {
 	in := s.g.current.Load()
 	open := func() bool {
@@ -241,7 +245,7 @@ func (s *earlyCampaigner) campaignAfterRefusal(c candidateInfo) {
 		case <-s.g.stop:
 			return
 		}
-		if open() {
+		if open() && in.trans.grantsPreVote(c.id, c.term+1, last) && open() {
 			s.g.cfg.Logger.Info("stands for election early: the log of the last candidate ends before its own", "term", c.term)
 			s.g.earlyCampaigns.Add(1)
 			in.trans.campaignNow(open)

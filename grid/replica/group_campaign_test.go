@@ -326,6 +326,50 @@ func TestASilentLeaderIsReplacedInTime(t *testing.T) {
 	}
 }
 
+// A voter that refuses a candidate for its shorter log campaigns itself, without waiting for a timeout.
+func TestARefusingVoterCampaigns(t *testing.T) {
+	forEachDurability(t, func(t *testing.T, c *cluster) {
+		threeMembers(t, c)
+		old := c.leader()
+		behind, ahead := c.others(old)[0], c.others(old)[1]
+		c.net.Cut(old.name, behind.name)
+		c.write("k", "v")
+		c.net.Cut(old.name, ahead.name)
+		behind.group.CampaignNow()
+		if next, took := c.successor(old); next != ahead || took > 50*time.Millisecond {
+			t.Errorf("%s leads after %v, want %s at once", next.name, took, ahead.name)
+		}
+	})
+}
+
+// When a partition heals, the old leader may receive the vote request of its successor before any
+// heartbeat, from a connection that held it. It refuses, and must not campaign.
+func TestADelayedVoteRequestDeposesNobody(t *testing.T) {
+	forEachDurability(t, func(t *testing.T, c *cluster) {
+		threeMembers(t, c)
+		old := c.leader()
+		for _, m := range c.others(old) {
+			c.net.Cut(old.name, m.name)
+		}
+		next, _ := c.successor(old)
+		term := next.group.Status().Term
+		time.Sleep(3 * time.Second)
+		if err := old.group.HearVoteRequest(next.id, term); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond)
+		for _, m := range c.others(old) {
+			c.net.Heal(old.name, m.name)
+		}
+		time.Sleep(3 * time.Second)
+		if _, _, after := c.counts(); after != term {
+			t.Errorf("term %d after %d", after, term)
+		}
+		c.write("k", "v")
+		c.agree(map[string]string{"k": "v"})
+	})
+}
+
 // Followers that were paused themselves, for example with their machine, wait for the heartbeats that
 // are on their way.
 func TestPausedFollowersUnseatNobody(t *testing.T) {

@@ -113,13 +113,25 @@ func (g *GroupTransport) afterQueued(f func()) {
 // campaignNow queues a TimeoutNow request for this replica's own raft, behind all requests received
 // so far. The request is dropped unless stillValid returns true just before its delivery.
 func (g *GroupTransport) campaignNow(stillValid func() bool) {
-	self := []byte(g.cfg.Self)
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}
 	g.enqueue(&inboundRPC{
-		cmd: &raft.TimeoutNowRequest{RPCHeader: header}, stillValid: stillValid,
+		cmd: &raft.TimeoutNowRequest{RPCHeader: g.ownHeader()}, stillValid: stillValid,
 		answers: make(chan raft.RPCResponse, 1), respond: func(raft.RPCResponse) {},
 		deadline: time.Now().Add(g.t.cfg.RPCTimeout),
 	})
+}
+
+// grantsPreVote reports whether a voter would vote for this replica in a term, given the end of this
+// replica's log. A voter that knows a leader would not. It blocks for at most RPCTimeout.
+func (g *GroupTransport) grantsPreVote(id raft.ServerID, term uint64, last logPosition) bool {
+	ask := raft.RequestPreVoteRequest{RPCHeader: g.ownHeader(), Term: term, LastLogTerm: last.term, LastLogIndex: last.index}
+	var answer raft.RequestPreVoteResponse
+	return g.RequestPreVote(id, member(id), &ask, &answer) == nil && answer.Granted
+}
+
+// ownHeader returns the header of a request from this replica.
+func (g *GroupTransport) ownHeader() raft.RPCHeader {
+	self := []byte(g.cfg.Self)
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}
 }
 
 // sendLossReport sends a report to another replica. It returns once that replica's raft has

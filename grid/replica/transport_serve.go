@@ -373,7 +373,7 @@ func (g *GroupTransport) reportRefusedVote(cmd any, r raft.RPCResponse) {
 	asked, ok := cmd.(*raft.RequestVoteRequest)
 	vote, voted := r.Response.(*raft.RequestVoteResponse)
 	if ok && voted && !vote.Granted && g.cfg.onVoteRefused != nil {
-		g.cfg.onVoteRefused(candidateInfo{asked.Term, logPosition{asked.LastLogTerm, asked.LastLogIndex}})
+		g.cfg.onVoteRefused(candidateInfo{raft.ServerID(asked.ID), asked.Term, logPosition{asked.LastLogTerm, asked.LastLogIndex}})
 	}
 }
 
