@@ -20,6 +20,10 @@ const (
 	// leadership. preferAgain is the retry interval.
 	preferAfter = time.Second
 	preferAgain = 5 * time.Second
+	// preferBack is how long the preferred replica's member must have been alive again before it is given the
+	// leadership. After a network partition, gossip hears from a member before that member's own connections have
+	// been dialed again. Until then it cannot ask for votes, and the group would have no leader.
+	preferBack = 2 * time.Second
 	// handOverAgain is how often a leader that wants to step down polls for a voter that has caught
 	// up.
 	handOverAgain = 20 * time.Millisecond
@@ -202,8 +206,21 @@ func (lp *leaderLoop) needed(s *State, step *Step) bool {
 // intends, or away from a member that should not lead. It does nothing while replicas have diverged: operators
 // repair them from the leader's state, and another leader would serve different values.
 func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error) {
-	successors := control.Successors(s, g, MemberID(lp.self.Member))
-	if len(successors) == 0 || time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
+	self := MemberID(lp.self.Member)
+	successors := control.Successors(s, g, self)
+	if len(successors) == 0 {
+		return nil
+	}
+	// A leader that may stay has one successor, the preferred replica, and can wait for it.
+	if control.ShouldLead(s, self) {
+		if !lp.staying(successors[0].Member) {
+			lp.missed = time.Now()
+		}
+		if time.Since(lp.missed) < preferBack {
+			return nil
+		}
+	}
+	if time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
 		return nil
 	}
 	members := lp.members()

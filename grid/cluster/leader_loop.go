@@ -29,6 +29,7 @@ type leaderLoop struct {
 	reviewed rightsReview
 	trim     changelogTrimmer
 	offered  time.Time // the last attempt to transfer leadership to the preferred replica
+	missed   time.Time // the last round in which that replica's member was absent or leaving
 	yielded  time.Time // the last attempt to transfer it because this member is deploying
 	extra    struct {  // a replica that is in the raft group but not in the table
 		id    replica.ServerID
