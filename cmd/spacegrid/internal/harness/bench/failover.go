@@ -45,6 +45,8 @@ type failoverReport struct {
 	Machine bench.Machine     `json:"machine"`
 	Seconds float64           `json:"seconds"`
 	Results []failover.Report `json:"results"`
+	// Incomplete has the error of each measurement of a peer that ended early.
+	Incomplete []string `json:"incomplete,omitempty"`
 }
 
 func failoverCommand(a *cli.App) *cobra.Command {
@@ -88,33 +90,45 @@ func measureFailover(ctx context.Context, a *cli.App, f *failoverFlags) error {
 		if err := failover.WriteText(a.Err, r.Results); err != nil {
 			return err
 		}
+		for _, why := range r.Incomplete {
+			a.Notef("ended early: %s", why)
+		}
 		return a.JSON(&r)
 	})
 	return errors.Join(err, os.RemoveAll(folder))
 }
 
 // failoverTarget measures one target under all kinds of injury.
-func failoverTarget(ctx context.Context, a *cli.App, f *failoverFlags, name, folder string, rights lab.Rights, r *failoverReport) (err error) {
+func failoverTarget(ctx context.Context, a *cli.App, f *failoverFlags, name, folder string, rights lab.Rights, r *failoverReport) error {
 	if name == targetOlric && f.olricd == "" {
 		a.Notef("olric is left out: build it with go build -C bench/failover/olricd -o FILE . and say --olricd FILE")
 		return nil
 	}
-	t, err := startTarget(ctx, f, name, folder, rights)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, t.Close()) }()
+	start := func() (failover.Target, error) { return startTarget(ctx, f, name, folder, rights) }
+	return r.measure(ctx, start, f, name != targetDisk && name != targetMemory, a.Notef)
+}
+
+// measure adds the results of one target under the chosen kinds of injury, each on a new cluster. If a peer does not
+// recover, the report says so and the run goes on. If Spacegrid does not, that is an error.
+func (r *failoverReport) measure(ctx context.Context, start func() (failover.Target, error), f *failoverFlags, peer bool, notef func(string, ...any)) error {
 	for _, k := range failover.Kinds {
 		if len(f.kinds) > 0 && !slices.Contains(f.kinds, string(k)) {
 			continue
 		}
+		t, err := start()
+		if err != nil {
+			return err
+		}
 		report, err := failover.Run(ctx, t, failover.Config{Kind: k, Times: f.times, Told: func(n int, gap time.Duration) {
-			a.Notef("%-40s %-5s %3d  %6d ms", t.Name(), k, n, gap.Milliseconds())
+			notef("%-40s %-5s %3d  %6d ms", t.Name(), k, n, gap.Milliseconds())
 		}})
 		if report.Times() > 0 || report.Skipped != "" {
 			r.Results = append(r.Results, report)
 		}
-		if err != nil {
+		if err != nil && peer && ctx.Err() == nil {
+			r.Incomplete, err = append(r.Incomplete, err.Error()), nil
+		}
+		if err := errors.Join(err, t.Close()); err != nil {
 			return err
 		}
 	}
