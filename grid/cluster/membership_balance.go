@@ -105,13 +105,17 @@ func rebalanceBlocker(s *State) string {
 	return ""
 }
 
+// noteSetback starts a backoff when a move was aborted, and ends it when one has succeeded. A move
+// that is aborted during a backoff was no retry, so it does not double the delay.
 func (sp *groupBalancer) noteSetback(last control.GivenUp, now time.Time) {
 	switch last.ID {
 	case 0:
-		sp.setback = 0
+		sp.setback, sp.resume = 0, time.Time{}
 	case sp.givenUp:
 	default:
-		sp.setback = min(max(2*sp.setback, firstSetback), restTime)
+		if !now.Before(sp.resume) {
+			sp.setback = min(max(2*sp.setback, firstSetback), restTime)
+		}
 		sp.givenUp, sp.resume = last.ID, now.Add(sp.setback)
 		delete(sp.moved, last.Partition)
 	}
