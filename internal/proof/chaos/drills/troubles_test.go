@@ -121,9 +121,9 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.Member(1).Kill()
 		return trouble{s, "member m2", func() { s.up() }}
 	},
-	"disk-full":      func(t *testing.T) trouble { return crowded(t, 200<<20) },
-	"disk-filling":   func(t *testing.T) trouble { return crowded(t, 450<<20) },
-	"writes-refused": func(t *testing.T) trouble { return crowded(t, 450<<20) },
+	"disk-full":      func(t *testing.T) trouble { return crowded(t, 130<<20) },
+	"disk-filling":   func(t *testing.T) trouble { return crowded(t, 380<<20) },
+	"writes-refused": func(t *testing.T) trouble { return crowded(t, 380<<20) },
 	"overloaded":     impatientClients,
 	"memory-high": func(t *testing.T) trouble {
 		t.Setenv("GOMEMLIMIT", "64MiB")
@@ -276,7 +276,8 @@ func withSite(t *testing.T, flags string) (s *stage, dir string) {
 	return s, dir
 }
 
-// crowded leaves so many bytes of a member's disk free.
+// crowded leaves so many bytes of a member's disk free. The member may then release about 110 MiB, so
+// that must not lift it over the alarm's threshold.
 func crowded(t *testing.T, left uint64) trouble {
 	s := start(t, 3)
 	s.need(s.Rights().Disk)
