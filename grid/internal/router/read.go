@@ -238,13 +238,14 @@ func (r *Router) Control(ctx context.Context, cmd control.Command) (control.Repl
 
 // caughtUp waits until the router's control state has reached a version.
 func (r *Router) caughtUp(ctx context.Context, version uint64) error {
+	var reason error
 	for wait := backoff.Min; r.State().Version < version; wait = backoff.Next(wait) {
 		err := r.cfg.Topology.Refresh(ctx)
 		if r.State().Version >= version {
 			return nil
 		}
-		if errors.Is(err, rpc.ErrRouterClosed) || !backoff.Pause(ctx, wait) {
-			return fmt.Errorf("cluster: the change is made but not seen here yet: %w", errors.Join(err, ctx.Err()))
+		if reason = backoff.Reason(ctx, reason, err); errors.Is(err, rpc.ErrRouterClosed) || !backoff.Pause(ctx, wait) {
+			return fmt.Errorf("cluster: the change is made but not seen here yet: %w", errors.Join(reason, ctx.Err()))
 		}
 	}
 	return nil

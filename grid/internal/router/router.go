@@ -151,6 +151,7 @@ func (r *Router) State() *control.State { return r.cfg.Topology.State() }
 
 // Ready waits until the cluster is formed and its partition count known.
 func (r *Router) Ready(ctx context.Context) error {
+	var reason error
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		switch {
 		case r.closed.Load():
@@ -158,9 +159,9 @@ func (r *Router) Ready(ctx context.Context) error {
 		case len(r.State().Table) > 0:
 			return nil
 		}
-		err := r.cfg.Topology.Refresh(ctx)
+		reason = backoff.Reason(ctx, reason, r.cfg.Topology.Refresh(ctx))
 		if !backoff.Pause(ctx, wait) {
-			return fmt.Errorf("%w: the cluster is not formed: %w", rpc.ErrUnavailable, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("%w: the cluster is not formed: %w", rpc.ErrUnavailable, errors.Join(reason, ctx.Err()))
 		}
 	}
 }
@@ -605,6 +606,7 @@ func (r *Router) Member(ctx context.Context, id control.MemberID) (rpc.Service, 
 func (r *Router) Agree(ctx context.Context) error {
 	ctx, cancel := Bounded(ctx)
 	defer cancel()
+	var reason error
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
 		if r.closed.Load() {
 			return rpc.ErrAfterClose
@@ -613,8 +615,8 @@ func (r *Router) Agree(ctx context.Context) error {
 		if err == nil && !r.State().Formed() { // the contents of the stores are not loaded yet
 			err = fmt.Errorf("%w: the cluster is not formed yet", rpc.ErrUnavailable)
 		}
-		if err == nil || !backoff.Pause(ctx, wait) {
-			return err
+		if reason = backoff.Reason(ctx, reason, err); reason == nil || !backoff.Pause(ctx, wait) {
+			return reason
 		}
 	}
 }

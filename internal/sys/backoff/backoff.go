@@ -31,3 +31,17 @@ func Pause(ctx context.Context, d time.Duration) bool {
 
 // Next returns the pause that follows one of d.
 func Next(d time.Duration) time.Duration { return min(2*d, Max) }
+
+// Reason returns the error to report after an attempt that returned err. If ctx ended during the
+// attempt, err says only that, so the error of the attempt before it is kept. It is for requests
+// that change nothing: the error of a write also says whether it took effect.
+func Reason(ctx context.Context, previous, err error) error {
+	if err == nil || previous == nil {
+		return err
+	}
+	// A dial that has the same deadline can fail just before ctx reports it.
+	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && !time.Now().Before(deadline) {
+		return previous
+	}
+	return err
+}
