@@ -133,7 +133,7 @@ func (m *model) apply(s *step, state []int) (t transition) {
 		t.states = append(t.states, m.loaded[k])
 	}
 	for i, c := range commands {
-		if want := replies[last].items[i]; s.end != never && !sameReply(c, want) {
+		if want := replies[last].items[i]; s.end != never && !s.optional && !sameReply(c, want) {
 			t.difference, t.keys = fmt.Sprintf("command %d of %d: %v, but Redis replies %v", i+1, len(commands), c, want), c.keys
 			break
 		}

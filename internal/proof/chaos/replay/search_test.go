@@ -85,6 +85,9 @@ func (s *search) extend(state []int) bool {
 	}
 	var rejected []rejection
 	for _, n := range candidates {
+		if s.steps[n].optional && s.place(n, state) {
+			return true
+		}
 		t := s.apply(n, state)
 		if t.difference != "" {
 			rejected = append(rejected, rejection{s.steps[n], t})

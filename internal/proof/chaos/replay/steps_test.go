@@ -45,6 +45,7 @@ type step struct {
 	end      time.Duration
 	keys     []int // ascending indexes in the round's keys
 	writes   bool
+	optional bool  // it may have had no effect, and has no reply
 	after    []int // steps that precede it because of a pipeline or the log
 }
 
@@ -133,7 +134,7 @@ func (h *history) addTransaction(q *request, logged bool) error {
 	case q.kind == discarded, o == done && q.got.failed() && (q.beyond || slices.ContainsFunc(q.commands, h.exceedsLimit)):
 		o = refused
 	case q.kind == watched && q.got.null:
-		if o = refused; !h.faults && !h.contested(q) {
+		if o = refused; !h.faults && !h.writtenDuring(q, q.guard.keys[0]) {
 			return fmt.Errorf("nobody wrote %s, but its watch failed", q.guard.keys[0])
 		}
 	case o == done && len(q.got.items) != len(q.commands):
@@ -151,11 +152,11 @@ func (h *history) addTransaction(q *request, logged bool) error {
 	return nil
 }
 
-// contested reports whether another request may have written the key that q watched.
-func (h *history) contested(q *request) bool {
+// writtenDuring reports whether another request may have written a key while q ran.
+func (h *history) writtenDuring(q *request, key string) bool {
 	return slices.ContainsFunc(h.sent, func(other *request) bool {
 		return other != q && other.call <= q.end && slices.ContainsFunc(other.commands, func(c command) bool {
-			return c.writes() && slices.Contains(c.keys, q.guard.keys[0]) && (other.end >= q.call || outcomeOf(c.got) == unknown)
+			return c.writes() && slices.Contains(c.keys, key) && (other.end >= q.call || outcomeOf(c.got) == unknown)
 		})
 	})
 }
@@ -181,8 +182,14 @@ func (h *history) addPlain(q *request) {
 	first := len(h.steps)
 	for _, c := range commands {
 		earlier := h.steps[first:]
-		for _, part := range h.divide(c) {
+		parts := h.divide(c)
+		registers := h.mayHaveLostItsEntry(q, c)
+		if registers {
+			parts = append(parts, command{args: []string{"XGROUP", "CREATECONSUMER", c.keys[0], c.args[2], c.args[3]}, keys: c.keys})
+		}
+		for n, part := range parts {
 			s := h.add(q, outcomeOf(c.got), part)
+			s.optional = registers && n == len(parts)-1
 			for i, e := range earlier {
 				if e.end != never && (h.ordered() && len(e.keys) > 0 && len(s.keys) > 0 || e.sharesKey(s)) {
 					s.after = append(s.after, first+i)
@@ -190,6 +197,12 @@ func (h *history) addPlain(q *request) {
 			}
 		}
 	}
+}
+
+// mayHaveLostItsEntry reports whether c is an XREADGROUP that got nothing while another client wrote its
+// stream. If it saw an entry first, it is documented to create its consumer, which Redis 7.0 does not.
+func (h *history) mayHaveLostItsEntry(q *request, c command) bool {
+	return c.args[0] == "XREADGROUP" && c.got.null && h.writtenDuring(q, c.keys[0])
 }
 
 // divide returns the atomic parts of a command outside a transaction.
