@@ -277,14 +277,13 @@ func (i *fsmSnapshot) Close() { i.images, i.of, i.moves = nil, nil, nil }
 func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
 	var moves fsmMoves
 	defer func() { moves.copy.Load().close() }()
-	if h.dropForRestore() {
-		defer func() {
-			if err != nil { // there is no state to continue from
-				h.haltFor(fmt.Errorf("cluster: restore group %d: %w (start the member again)", h.group, err))
-			}
-		}()
-	}
-	m, places, err := h.readImage(r, &moves)
+	guard := newRestoreGuard(h, r)
+	defer func() {
+		if err != nil && guard.dropped { // there is no state to continue from
+			h.haltFor(fmt.Errorf("cluster: restore group %d: %w (start the member again)", h.group, err))
+		}
+	}()
+	m, places, err := h.readImage(guard, &moves)
 	if err != nil {
 		return nil, err
 	}
@@ -302,17 +301,6 @@ func (h *groupFSM) Restore(r io.Reader) (rest func() error, err error) {
 	}
 	h.moves.replace(&moves)
 	return h.fill(m, places), nil
-}
-
-// dropForRestore lets go of the partitions if they do not fit into memory beside those of a snapshot, and reports
-// whether it did. Until the snapshot is read, the replica then serves nothing, like a new one.
-func (h *groupFSM) dropForRestore() bool {
-	if len(h.all()) == 0 || h.lacksMemoryFor == nil || !h.lacksMemoryFor(h.bytes()) {
-		return false
-	}
-	h.partitions.Store(&map[space.PartitionID]*hostedPartition{})
-	h.restored()
-	return true
 }
 
 // fill returns a function that loads the referenced partitions from the store and installs them

@@ -41,6 +41,23 @@ func TestRestoreDropsTheOldStateIfItMust(t *testing.T) {
 	}
 }
 
+// A replica that was far behind holds less than the snapshot. It drops its partitions once what it has read does not
+// fit beside them.
+func TestRestoreDropsTheOldStateWhenTheSnapshotIsLarger(t *testing.T) {
+	const room = 3 * restoreCheckBytes
+	h := quietHost(t, space.New(0, space.History{1}))
+	h.lacksMemoryFor = func(bytes int64) bool { return bytes >= room }
+	guard := newRestoreGuard(h, bytes.NewReader(make([]byte, 2*room)))
+	for read := restoreCheckBytes; read <= 2*room; read += restoreCheckBytes {
+		if _, err := io.CopyN(io.Discard, guard, restoreCheckBytes); err != nil {
+			t.Fatal(err)
+		}
+		if held, want := len(h.all()) > 0, read < room; held != want || guard.dropped == want {
+			t.Errorf("after %d bytes: holds the old state: %v, dropped: %v", read, held, guard.dropped)
+		}
+	}
+}
+
 // Behind a full sink, commands that only remove or renew use the reserve, and those that add are held back.
 func TestTrimsPassAFullSink(t *testing.T) {
 	request := func(r structure.Request) space.Op {

@@ -97,14 +97,7 @@ func TestFullMembersRestartAndJoin(t *testing.T) {
 	s.away = s.Member(2)
 	s.away.Kill()
 	// Overwrites of more than half of the data cause a snapshot, after which the log is too short for the third member.
-	for batch := range slices.Chunk(acked[:len(acked)*3/4], pipelineBytes/valueBytes) {
-		s.await("overwrites", func(context.Context) error {
-			if _, refused := s.fill(s.redis, len(batch), valueBytes, func(i int) []any { return set(valueBytes)(batch[i]) }); len(refused) > 0 {
-				return errors.New("the memory is critical")
-			}
-			return nil
-		})
-	}
+	s.overwrite(acked[:len(acked)*3/4])
 	labtest.StartWhole(t, s.Lab)
 	s.away = nil
 	s.await("the restarted member has caught up", func(ctx context.Context) error { return s.AwaitAligned(ctx, patience) })
@@ -114,6 +107,37 @@ func TestFullMembersRestartAndJoin(t *testing.T) {
 	labtest.StartWhole(t, s.Lab)
 	s.verify(acked, refused, valueBytes)
 	t.Logf("after a join: peak %d MiB", s.checkPeak())
+}
+
+// A member that was away while the data nearly doubled stays within its limit. Twice its own state would fit, but its
+// state and the snapshot together do not.
+func TestAMemberThatIsFarBehindCatchesUp(t *testing.T) {
+	s := start(t, 3, -1)
+	early := maxMemory() * 28 / 100 / valueBytes
+	s.fill(s.redis, early, valueBytes, set(valueBytes))
+	s.await("the members are level", func(ctx context.Context) error { return s.AwaitAligned(ctx, patience) })
+	s.away = s.Member(2)
+	s.must(s.away.Stop())
+	acked, refused := s.fill(s.redis, maxMemory()/valueBytes, valueBytes, set(valueBytes))
+	s.overwrite(acked[:len(acked)*3/4])
+	labtest.StartWhole(t, s.Lab)
+	s.away = nil
+	s.await("the restarted member has caught up", func(ctx context.Context) error { return s.AwaitAligned(ctx, patience) })
+	s.verify(acked, refused, valueBytes)
+	t.Logf("from %d to %d MiB of data: peak %d MiB", early*valueBytes/mib, len(acked)*valueBytes/mib, s.checkPeak())
+}
+
+// overwrite writes the same values again, and waits whenever the memory is critical.
+func (s *stage) overwrite(keys []int) {
+	s.t.Helper()
+	for batch := range slices.Chunk(keys, pipelineBytes/valueBytes) {
+		s.await("overwrites", func(context.Context) error {
+			if _, refused := s.fill(s.redis, len(batch), valueBytes, func(i int) []any { return set(valueBytes)(batch[i]) }); len(refused) > 0 {
+				return errors.New("the memory is critical")
+			}
+			return nil
+		})
+	}
 }
 
 // Forty scripts that each need 40 MB all succeed, because they wait for each other.

@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"io"
+	"runtime"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// restoreCheckBytes is how much of a snapshot is read between two checks of the memory.
+const restoreCheckBytes = 1 << 20
+
+// restoreGuard reads a snapshot for groupFSM.Restore, and drops the old partitions as soon as they do not
+// fit into memory beside the new ones. Until the snapshot is read, the replica then serves nothing, like a new one.
+//
+// It first expects a snapshot as large as the old state. That of a replica which was far behind is larger,
+// so it checks again as the snapshot arrives.
+type restoreGuard struct {
+	fsm           *groupFSM
+	from          io.Reader
+	read, checked int64 // bytes: so far, and at the last check
+	dropped       bool
+}
+
+func newRestoreGuard(h *groupFSM, from io.Reader) *restoreGuard {
+	g := &restoreGuard{fsm: h, from: from}
+	g.makeRoomFor(h.bytes())
+	return g
+}
+
+func (g *restoreGuard) Read(b []byte) (int, error) {
+	n, err := g.from.Read(b)
+	if g.read += int64(n); g.read-g.checked >= restoreCheckBytes {
+		// The measured memory is that of the last garbage collection, so it may lack all that was read.
+		g.checked = g.read
+		g.makeRoomFor(g.read)
+	}
+	return n, err
+}
+
+// makeRoomFor drops the old partitions if the member has no room for so many bytes more.
+func (g *restoreGuard) makeRoomFor(bytes int64) {
+	h := g.fsm
+	if len(h.all()) == 0 || h.lacksMemoryFor == nil || !h.lacksMemoryFor(bytes) {
+		return
+	}
+	g.dropped = true
+	h.partitions.Store(&map[space.PartitionID]*hostedPartition{})
+	h.restored()
+	runtime.GC() // a snapshot is read faster than a concurrent collection frees the old state
+}
