@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,17 +46,22 @@ func (r rig) follow(ctx context.Context, s *store.Store, site string) (marks map
 	})
 }
 
-// transactUntilSealed runs transactions of two keys from some goroutines, each until one fails.
-func transactUntilSealed(t *testing.T, g *grid.Grid) {
+// transactUntil runs transactions of two keys from some goroutines, and counts those that commit. Each goroutine
+// begins one more after stop is set, and ends early if one fails.
+func transactUntil(t *testing.T, g *grid.Grid, stop *atomic.Bool, committed *atomic.Int64) {
 	records := recordsOf(t, g)
 	var writers sync.WaitGroup
 	for w := range 4 {
 		writers.Go(func() {
-			var err error
-			for i := 0; i < 10 && err == nil; i++ {
-				err = g.Transact(t.Context(), func(tx *grid.Tx) error {
+			for i, last := 0, false; !last; i++ {
+				last = stop.Load()
+				err := g.Transact(t.Context(), func(tx *grid.Tx) error {
 					return errors.Join(records.In(tx).Write(record{fmt.Sprint("a", w, i)}), records.In(tx).Write(record{fmt.Sprint("b", w, i)}))
 				})
+				if err != nil {
+					return
+				}
+				committed.Add(1)
 			}
 		})
 	}
@@ -67,6 +73,7 @@ func transactUntilSealed(t *testing.T, g *grid.Grid) {
 func TestFollowAndPromote(t *testing.T) {
 	r := newRig(t)
 	var cluster string
+	var committed atomic.Int64
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		ctx, g := t.Context(), c.Dial()
 		cluster = g.Router().State().Cluster.String()
@@ -95,19 +102,25 @@ func TestFollowAndPromote(t *testing.T) {
 		for i := range 3 {
 			c.Slow(i, time.Duration(10+7*i)*time.Millisecond)
 		}
-		running.Go(func() {
-			time.Sleep(500 * time.Millisecond)
-			for range 2 {
-				if _, err := r.Promote(ctx, "west", 1); err != nil {
-					t.Error(err)
-				}
-			}
-			if _, err := r.Promote(ctx, "north", 1); !strings.Contains(fmt.Sprint(err), "site west has been promoted") {
-				t.Errorf("the second promotion: %v", err)
-			}
-			startFollower(2)
+		var promoted atomic.Bool
+		running.Go(func() { transactUntil(t, g, &promoted, &committed) })
+		// A promotion keeps only what the last mark covers, and a mark over slow links can take half a second.
+		c.Await("transactions commit", func() bool { return committed.Load() >= 4 })
+		since := time.Now()
+		c.Await("a mark covers them", func() bool {
+			head, err := r.Head(ctx)
+			return err == nil && head.Spans.Open() != nil && head.Spans.Open().Until.After(since)
 		})
-		transactUntilSealed(t, g)
+		for range 2 {
+			if _, err := r.Promote(ctx, "west", 1); err != nil {
+				t.Error(err)
+			}
+		}
+		promoted.Store(true)
+		if _, err := r.Promote(ctx, "north", 1); !strings.Contains(fmt.Sprint(err), "site west has been promoted") {
+			t.Errorf("the second promotion: %v", err)
+		}
+		startFollower(2)
 		if running.Wait(); results[0] != results[1] || results[0] != results[2] || !strings.HasSuffix(results[0], "] <nil>") {
 			t.Errorf("the followers end with %q", results)
 		}
@@ -129,8 +142,8 @@ func TestFollowAndPromote(t *testing.T) {
 				t.Errorf("%s is half of a transaction", key)
 			}
 		}
-		if len(keys) <= 10 || len(keys) == 90 || g.Router().State().Cluster.String() != cluster {
-			t.Errorf("%d entries in cluster %s", len(keys), g.Router().State().Cluster)
+		if transactions := int64(len(keys)-10) / 2; transactions < 4 || transactions >= committed.Load() || g.Router().State().Cluster.String() != cluster {
+			t.Errorf("%d of %d transactions in cluster %s", transactions, committed.Load(), g.Router().State().Cluster)
 		}
 		_, err := manage.Backups{Grid: g}.Now(t.Context(), "b")
 		must(t, err)
