@@ -13,8 +13,8 @@ const restoreCheckBytes = 1 << 20
 // restoreGuard reads a snapshot for groupFSM.Restore, and drops the old partitions as soon as they do not
 // fit into memory beside the new ones. Until the snapshot is read, the replica then serves nothing, like a new one.
 //
-// It first expects a snapshot as large as the old state. That of a replica which was far behind is larger,
-// so it checks again as the snapshot arrives.
+// The first check assumes that the snapshot is as large as the old state. A replica that was far behind
+// gets a larger one, so the check is repeated while the snapshot is read.
 type restoreGuard struct {
 	fsm           *groupFSM
 	from          io.Reader
@@ -31,8 +31,8 @@ func newRestoreGuard(h *groupFSM, from io.Reader) *restoreGuard {
 func (g *restoreGuard) Read(b []byte) (int, error) {
 	n, err := g.from.Read(b)
 	if g.read += int64(n); g.read-g.checked >= restoreCheckBytes {
-		// The measured memory is that of the last garbage collection, so it may lack all that was read.
 		g.checked = g.read
+		// Memory is measured at the last garbage collection, so count all bytes read as not yet included.
 		g.makeRoomFor(g.read)
 	}
 	return n, err
