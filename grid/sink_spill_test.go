@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -94,5 +95,67 @@ func TestBacklogOnDisk(t *testing.T) {
 	}
 	if left != 0 {
 		t.Errorf("%d files are left on disk", left)
+	}
+}
+
+// A member whose memory is critical moves most of its changelog to disk, although that is far below the
+// backlog limit. A watch still resumes from the oldest change.
+func TestCriticalMemorySpillsTheChangelog(t *testing.T) {
+	const maxMemory, backlog, size, writes = 1 << 30, 8 << 20, 16 << 10, 192
+	var needed atomic.Int64
+	config := grid.Config{
+		Name: "m1", Dir: t.TempDir(), Partitions: 2, MaxMemory: maxMemory, OnFatal: func(err error) { t.Error(err) },
+		Tune: func(n *cluster.NodeConfig) { n.BacklogBytes, n.NeededMemory = backlog, needed.Load },
+	}
+	g, err := grid.Open(t.Context(), config)
+	must(t, err)
+	defer func() { must(t, g.Close()) }()
+	lines := openLines(t, g, "lines")
+	w, err := g.Watch(t.Context(), "lines", grid.WatchOptions{Now: true})
+	must(t, err)
+	for e, err := range w.Events(t.Context()) {
+		if must(t, err); e.Kind == grid.SnapshotEnd {
+			break
+		}
+	}
+	start := w.Cursor()
+	for i := range writes {
+		_, err := lines.Write(t.Context(), line{ID: fmt.Sprint(i), Text: string(make([]byte, size))})
+		must(t, err)
+	}
+	spilled := func() (bytes int64) {
+		files, err := os.ReadDir(filepath.Join(config.Dir, "raft", "spill"))
+		must(t, err)
+		for _, f := range files {
+			info, err := f.Info()
+			must(t, err)
+			bytes += info.Size()
+		}
+		return bytes
+	}
+	if got := spilled(); got != 0 {
+		t.Fatalf("%d bytes are on disk while there is memory for them", got)
+	}
+
+	needed.Store(maxMemory)
+	for deadline := time.Now().Add(time.Minute); spilled() < writes*size/2; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d of %d bytes are on disk", spilled(), writes*size)
+		}
+	}
+	w, err = g.Watch(t.Context(), "lines", grid.WatchOptions{From: start})
+	must(t, err)
+	keys := map[string]bool{}
+	for e, err := range w.Events(t.Context()) {
+		must(t, err)
+		if e.Kind == grid.Reset {
+			t.Fatalf("the watch cannot resume: %s", e.Cause)
+		}
+		if e.Kind == grid.Written {
+			keys[string(e.Entry.Key)] = true
+		}
+		if len(keys) == writes {
+			break
+		}
 	}
 }

@@ -263,7 +263,10 @@ func newNode(cfg NodeConfig) *localNode {
 		nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, network: &n.peerServer, roleChanged: &n.roles, control: NewControl(),
 	}
 	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
-	n.changeBacklog = changeBacklog{nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs}
+	n.changeBacklog = changeBacklog{
+		nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs, spillDue: make(chan struct{}, 1),
+		memoryLevel: func() budget.Level { return n.monitor.Limits.Read().Memory },
+	}
 	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
 		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
 		replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },

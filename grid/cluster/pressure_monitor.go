@@ -123,6 +123,9 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 	if m.own.Disk >= budget.High || m.own.Memory >= budget.Full {
 		wake.Signal(r.due)
 	}
+	if m.own.Memory >= budget.High {
+		wake.Signal(n.spillDue)
+	}
 }
 
 func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {

@@ -10,17 +10,21 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/spill"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 const (
-	// spillEvery is how often a member checks the memory use of its changelogs.
+	// spillEvery is how often a member checks the memory use of its changelogs. From budget.High on, it also does
+	// after each measurement of its memory.
 	spillEvery = 250 * time.Millisecond
 	// Spilling starts at spillFrom eighths of NodeConfig.BacklogBytes, and moves the oldest changes
 	// to disk until spillTo eighths remain. That is more than retention alone keeps, and well below
 	// the point where backpressure starts.
 	spillFrom, spillTo = 6, 4
+	// At budget.Critical, these marks apply instead. A replica that catches up cannot refuse the commands of
+	// its log, and its changelogs are the only memory that it can free.
+	criticalSpillFrom, criticalSpillTo = 2, 1
 )
 
 // changeBacklog bounds the memory used by changes that required sinks have not committed yet. The
@@ -33,9 +37,12 @@ type changeBacklog struct {
 	listLogs func() (logs []*space.Changelog, memory int64) // of all partitions on this member
 	// listBacklogs lists those among them that are the backlogs of single sinks.
 	listBacklogs func() (logs []*space.Changelog, memory int64)
+	memoryLevel  func() budget.Level // of this member, as last measured
 
 	backlog atomic.Int64  // estimated bytes of memory used by all changelogs
 	spill   *spill.Folder // nil if changes stay in memory
+
+	spillDue chan struct{} // capacity 1; starts a check before spillEvery has passed
 }
 
 // openSpill opens the spill directory, unless there is no data directory or spilling is disabled.
@@ -69,16 +76,29 @@ func (n *localNode) changelogs() (logs []*space.Changelog, memory int64) {
 
 func (b *changeBacklog) backlogLimit() int64 { return cmp.Or(b.cfg.BacklogBytes, DefaultBacklogBytes) }
 
+// spillMarks returns the bytes of changelogs in memory at which spilling starts and stops.
+func (b *changeBacklog) spillMarks() (from, to int64) {
+	eighth := b.backlogLimit() / 8
+	if b.memoryLevel() >= budget.Critical {
+		return eighth * criticalSpillFrom, eighth * criticalSpillTo
+	}
+	return eighth * spillFrom, eighth * spillTo
+}
+
 // spillLogs keeps the changelogs' memory use within bounds while the disk has space. It is the only
 // goroutine that spills the changelogs of partitions in use.
 func (b *changeBacklog) spillLogs() {
 	full := false
-	for backoff.Pause(b.ctx, wake.OnBeat(spillEvery)) {
+	for {
+		if b.sleep(wake.OnBeat(spillEvery), b.spillDue, nil); b.ctx.Err() != nil {
+			return
+		}
+		from, to := b.spillMarks()
 		logs, memory := b.listLogs()
-		if memory < b.backlogLimit()/8*spillFrom {
+		if memory < from {
 			continue
 		}
-		over := memory - b.backlogLimit()/8*spillTo
+		over := memory - to
 		excess := float64(over) / float64(memory)
 		// Changes that are about to be trimmed would take disk space for as long as the rest of their file.
 		if backlogs, held := b.listBacklogs(); held >= over {
