@@ -148,3 +148,13 @@ func (h *groupReplica) current(id space.PartitionID) *hostedPartition {
 	}
 	return nil
 }
+
+// hasCopy implements router.Forwarder.HasCopy.
+func (n *localNode) hasCopy(g GroupID, id space.PartitionID) bool {
+	h := n.replicaOf(g)
+	if h == nil {
+		return false
+	}
+	sealed := h.fsm.moves.sealed.Load() // first, because adoption clears it last
+	return sealed != nil && sealed.ID() == id || h.fsm.partition(id) != nil
+}

@@ -70,3 +70,35 @@ func TestACancellationAtEachStep(t *testing.T) {
 		}
 	})
 }
+
+// A client that never refreshes its table keeps asking the group that a partition has left. It is served while
+// the partition is copied back to that group, which may take minutes.
+func TestAStaleClientIsServedWhileAPartitionReturns(t *testing.T) {
+	hook := func(string) {}
+	log := slog.New(atStep{slog.DiscardHandler, func(step string) { hook(step) }})
+	inRig(t, 1, NodeConfig{Groups: 2, Logger: log}, func(t *testing.T, g *rig, r *Router) {
+		front, id, p := &g.nodes["a"].front, defaultSpace(t, r), at(r, "k")
+		home := r.State().Table[p]
+		var served atomic.Int64
+		hook = func(step string) {
+			if r.State().Table[p] == home || slices.Index(scale.Steps, step) >= slices.Index(scale.Steps, scale.StepFreeze) {
+				return
+			}
+			served.Add(1)
+			if _, err := front.Read(t.Context(), home, Linearizable, []Get{{Partition: p, Space: id, Key: []byte("k")}}); err != nil {
+				t.Errorf("a read at %s: %v", step, err)
+			}
+			greetings, err := front.Hello(t.Context(), home)
+			if !slices.ContainsFunc(greetings, func(x Greeting) bool { return x.Partition == p }) {
+				t.Errorf("the handshake at %s lacks the partition: %v", step, err)
+			}
+		}
+		for _, to := range []GroupID{3 - home, home} {
+			g.order(&MovePartition{Partition: p, To: to})
+			time.Sleep(time.Second)
+		}
+		if want := slices.Index(scale.Steps, scale.StepFreeze); served.Load() != int64(want) || r.State().Table[p] != home {
+			t.Errorf("asked at %d of %d steps, and the partition is in group %d", served.Load(), want, r.State().Table[p])
+		}
+	})
+}

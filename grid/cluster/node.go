@@ -293,7 +293,7 @@ func (n *localNode) open(ctx context.Context) error {
 	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dialMember})
 	router.ReadFromReplicas(n.router, n.readReplicas)
 	router.SpeculateOnReplicas(n.router, n.readSpeculative, commitNotices{n})
-	n.front = router.Forwarder{Service: n, Router: n.router}
+	n.front = router.Forwarder{Service: n, Router: n.router, HasCopy: n.hasCopy}
 	n.views = newMemberViews(n)
 	n.cuts = newSnapshotServer(n)
 	n.dispatch.open(n)

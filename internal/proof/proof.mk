@@ -125,7 +125,7 @@ upgrade-smoke: bin/spacegrid ## the same in one random order, from the first rel
 elastic: bin/spacegrid ## from 3 members to 5, 4 and 3 under load, with 1 GiB in the grid
 	bin/spacegrid chaos elastic grow --bytes 1GiB --baseline 5m $(ARGS)
 
-elastic-faults: bin/spacegrid ## losses, restarts, kills at each step of a move, clients of each release; ARGS='--quiet 10m'
+elastic-faults: bin/spacegrid ## losses, restarts, kills at each step of a move, clients of each release (on a quiet machine); ARGS='--quiet 10m'
 	@for scene in loss restarts strikes; do bin/spacegrid chaos elastic $$scene $(ARGS) || exit 1; done
 	@programs=$$(scripts/released) && for from in $$programs; do \
 		bin/spacegrid chaos elastic released --from $$from $(ARGS) || exit 1; done

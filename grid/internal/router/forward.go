@@ -40,23 +40,39 @@ const (
 type Forwarder struct {
 	rpc.Service
 	Router *Router
+	// HasCopy reports whether this member's replica of g has all of p, either sealed by a move or serving.
+	HasCopy func(g control.GroupID, p space.PartitionID) bool
 }
 
-// ownerGroup returns the group that must serve a request for partition p that was sent to g.
+// ownerGroup returns the group that owns partition p according to s. It returns g, to which a request was
+// sent, if that request may not be forwarded.
 func ownerGroup(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
-	if g&forwarded != 0 || int(p) >= len(s.Table) || s.Table[p] == g || s.Level < space.LevelManaged {
+	if g&forwarded != 0 || int(p) >= len(s.Table) || s.Level < space.LevelManaged {
 		return g
-	}
-	if m, ok := control.ScaleOf(s).MoveOf(g); ok && m.Partition == p && m.To == g {
-		return g // the caller learned of the move's decision before this member
 	}
 	return s.Table[p]
 }
 
+// servingGroup returns the group that must serve a request for partition p that was sent to g.
+//
+// A caller that asks the target of a move has either learned of the decision before this member, or
+// has a table from before the partition left that group. The source serves until the copy is sealed,
+// and no decision comes earlier.
+func (x *Forwarder) servingGroup(s *control.State, g control.GroupID, p space.PartitionID) control.GroupID {
+	owner := ownerGroup(s, g, p)
+	if owner == g {
+		return g
+	}
+	if m, ok := control.ScaleOf(s).MoveOf(g); ok && m.Partition == p && m.To == g && x.HasCopy(g, p) {
+		return g
+	}
+	return owner
+}
+
 // splitByOwner returns the indexes of the items by owner group, or nil if g owns them all.
-func splitByOwner[T any](s *control.State, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
-	first := 0
-	for first < len(items) && ownerGroup(s, g, partition(&items[first])) == g {
+func splitByOwner[T any](x *Forwarder, g control.GroupID, items []T, partition func(*T) space.PartitionID) map[control.GroupID][]int {
+	s, first := x.Router.State(), 0
+	for first < len(items) && x.servingGroup(s, g, partition(&items[first])) == g {
 		first++
 	}
 	if first == len(items) {
@@ -64,7 +80,7 @@ func splitByOwner[T any](s *control.State, g control.GroupID, items []T, partiti
 	}
 	by := map[control.GroupID][]int{}
 	for i := range items {
-		to := ownerGroup(s, g, partition(&items[i]))
+		to := x.servingGroup(s, g, partition(&items[i]))
 		by[to] = append(by[to], i)
 	}
 	return by
@@ -84,8 +100,8 @@ func (x *Forwarder) firstRun(g control.GroupID, ps []space.PartitionID) (control
 		return g, ps
 	}
 	s := x.Router.State()
-	to, n := ownerGroup(s, g, ps[0]), 1
-	for n < len(ps) && ownerGroup(s, g, ps[n]) == to {
+	to, n := x.servingGroup(s, g, ps[0]), 1
+	for n < len(ps) && x.servingGroup(s, g, ps[n]) == to {
 		n++
 	}
 	return to, ps[:n]
@@ -120,7 +136,7 @@ func isNotLeader(err error) bool {
 
 // Submit implements rpc.Service.
 func (x *Forwarder) Submit(ctx context.Context, g control.GroupID, subs []rpc.Submission) []rpc.Outcome {
-	by := splitByOwner(x.Router.State(), g, subs, func(s *rpc.Submission) space.PartitionID { return s.Partition })
+	by := splitByOwner(x, g, subs, func(s *rpc.Submission) space.PartitionID { return s.Partition })
 	if by == nil {
 		return x.Service.Submit(ctx, g&^forwarded, subs)
 	}
@@ -186,7 +202,7 @@ func (x *Forwarder) submitSplit(ctx context.Context, g control.GroupID, subs []r
 
 // Read implements rpc.Service.
 func (x *Forwarder) Read(ctx context.Context, g control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
-	by := splitByOwner(x.Router.State(), g, gets, func(get *rpc.Get) space.PartitionID { return get.Partition })
+	by := splitByOwner(x, g, gets, func(get *rpc.Get) space.PartitionID { return get.Partition })
 	if by == nil {
 		return x.Service.Read(ctx, g&^forwarded, level, gets)
 	}
@@ -232,7 +248,7 @@ func (x *Forwarder) Aggregate(ctx context.Context, g control.GroupID, level rpc.
 
 // Browse implements rpc.Service.
 func (x *Forwarder) Browse(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Browse) (rpc.Browsed, error) {
-	to := ownerGroup(x.Router.State(), g, q.Partition)
+	to := x.servingGroup(x.Router.State(), g, q.Partition)
 	return forwardTo(ctx, x, g, to, &x.Router.links, func(ctx context.Context, svc rpc.Service, to control.GroupID) (rpc.Browsed, error) {
 		return svc.Browse(ctx, to, level, q)
 	})
@@ -240,7 +256,7 @@ func (x *Forwarder) Browse(ctx context.Context, g control.GroupID, level rpc.Lev
 
 // Explain implements rpc.Service.
 func (x *Forwarder) Explain(ctx context.Context, g control.GroupID, q rpc.Match) (all rpc.Explained, err error) {
-	by := splitByOwner(x.Router.State(), g, q.Partitions, func(p *space.PartitionID) space.PartitionID { return *p })
+	by := splitByOwner(x, g, q.Partitions, func(p *space.PartitionID) space.PartitionID { return *p })
 	if by == nil {
 		return x.Service.Explain(ctx, g&^forwarded, q)
 	}
@@ -263,7 +279,7 @@ func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invo
 	if g&rpc.OnFollower != 0 {
 		return x.Service.Invoke(ctx, g, call)
 	}
-	to, over := ownerGroup(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
+	to, over := x.servingGroup(x.Router.State(), g, call.Partition), x.Router.linksFor(call.Partition)
 	return forwardTo(ctx, x, g, to, over, func(ctx context.Context, svc rpc.Service, to control.GroupID) ([]byte, error) {
 		return svc.Invoke(ctx, to, call)
 	})
@@ -295,7 +311,7 @@ func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Gre
 			more, _ := x.Router.handshake(ctx, to)
 			mu.Lock()
 			defer mu.Unlock()
-			all = append(all, slices.DeleteFunc(more, func(one rpc.Greeting) bool { return ownerGroup(s, g, one.Partition) != to })...)
+			all = append(all, slices.DeleteFunc(more, func(one rpc.Greeting) bool { return x.servingGroup(s, g, one.Partition) != to })...)
 		})
 	}
 	wg.Wait()
