@@ -240,7 +240,7 @@ func (s *memoryStore) Notify(p space.PartitionID) {
 	case r != nil && r.At == d.Origin:
 		r.At.History = d.History
 	case r == nil || r.At.History != d.History:
-		s.wg.Go(func() { s.resync(p, src) })
+		s.wg.Go(func() { s.resync(p, src, r) })
 		return
 	}
 	if d.Epoch < r.Epoch {
@@ -248,7 +248,7 @@ func (s *memoryStore) Notify(p space.PartitionID) {
 	}
 	changes, err := src.Read(nil, r.At.Seq, 1<<30)
 	if errors.Is(err, space.ErrTrimmed) {
-		s.wg.Go(func() { s.resync(p, src) })
+		s.wg.Go(func() { s.resync(p, src, r) })
 		return
 	}
 	if err != nil {
@@ -260,8 +260,9 @@ func (s *memoryStore) Notify(p space.PartitionID) {
 	}
 }
 
-// resync replaces the rows of a partition by what it holds.
-func (s *memoryStore) resync(p space.PartitionID, src StoreSource) {
+// resync replaces old, the rows of a partition, by what that holds in memory. Each notification starts one, and
+// only the first to finish counts: the image of a later one may lack entries that were archived meanwhile.
+func (s *memoryStore) resync(p space.PartitionID, src StoreSource, old *storedRows) {
 	img, clock, err := src.Cut(context.Background())
 	if err != nil {
 		return
@@ -280,7 +281,7 @@ func (s *memoryStore) resync(p space.PartitionID, src StoreSource) {
 		})
 	}
 	s.mu.Lock()
-	if s.src[p] == src && !s.stop {
+	if s.src[p] == src && !s.stop && s.rows[p] == old {
 		s.rows[p] = r
 	}
 	s.mu.Unlock()
