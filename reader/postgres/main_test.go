@@ -212,11 +212,11 @@ func (m *mirror) readPages(table int) bool {
 // follow starts following from the mirror's position.
 func (m *mirror) follow() *mirror {
 	ctx, cancel := context.WithCancel(m.Context())
-	ended, from := make(chan error, 1), m.position
+	ended, from, state := make(chan error, 1), m.position, m.state
 	m.ended, m.cancel = ended, cancel
 	var running sync.WaitGroup
 	running.Go(func() {
-		ended <- m.db.Follow(ctx, from, m.state, func() source.Position { return source.Position(m.confirmed.Load()) }, m.apply)
+		ended <- m.db.Follow(ctx, from, state, func() source.Position { return source.Position(m.confirmed.Load()) }, m.apply)
 	})
 	m.Cleanup(running.Wait)
 	return m
