@@ -214,7 +214,7 @@ func TestSchedulesAreVisibleAndRunOnRequest(t *testing.T) {
 				}
 				d.note(j.Value.At.Format("02 15"))
 				return nil
-			}, options{})
+			}, options{Pause: time.Hour}) // a retry just before the last request would make that an extra run
 			return u
 		})
 		ctx, g, three := t.Context(), c.Member(0), time.Date(2000, 1, 1, 3, 0, 0, 0, time.UTC)
