@@ -155,6 +155,7 @@ func (n *localNode) hasCopy(g GroupID, id space.PartitionID) bool {
 	if h == nil {
 		return false
 	}
-	sealed := h.fsm.moves.sealed.Load() // first, because adoption clears it last
+	// Adoption adds the partition before it clears the sealed copy, so reading in this order cannot miss both.
+	sealed := h.fsm.moves.sealed.Load()
 	return sealed != nil && sealed.ID() == id || h.fsm.partition(id) != nil
 }

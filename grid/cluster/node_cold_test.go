@@ -260,8 +260,8 @@ func (s *memoryStore) Notify(p space.PartitionID) {
 	}
 }
 
-// resync replaces old, the rows of a partition, by what that holds in memory. Each notification starts one, and
-// only the first to finish counts: the image of a later one may lack entries that were archived meanwhile.
+// resync copies a partition's entries in memory into the store, unless another resync has already replaced the
+// rows old. Each notification starts a resync, and a later one may lack entries that were archived meanwhile.
 func (s *memoryStore) resync(p space.PartitionID, src StoreSource, old *storedRows) {
 	img, clock, err := src.Cut(context.Background())
 	if err != nil {

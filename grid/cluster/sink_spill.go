@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// spillEvery is how often a member checks the memory use of its changelogs. From budget.High on, it also does
-	// after each measurement of its memory.
+	// spillEvery is how often a member checks the memory use of its changelogs. While its memory is at
+	// budget.High or above, the pressure monitor also triggers a check after each measurement.
 	spillEvery = 250 * time.Millisecond
 	// Spilling starts at spillFrom eighths of NodeConfig.BacklogBytes, and moves the oldest changes
 	// to disk until spillTo eighths remain. That is more than retention alone keeps, and well below
