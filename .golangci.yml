@@ -206,7 +206,7 @@ linters:
         text: should have a godoc \("(Error|Unwrap|Is|As|String|GoString|Len|Less|Swap|Push|Pop|Read|Write|Close|ServeHTTP|(Unm|M)arshal(JSON|Text|Binary))"\)
       # Messages of raft carry fields that it keeps for members of older versions;
       # a codec that left them out would lose them.
-      - path: ^grid/replica/
+      - path: ^grid/internal/replica/
         linters: [staticcheck]
         text: SA1019.*RPCHeader
       # A command prints, ends the process and logs to what it has.

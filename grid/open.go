@@ -13,7 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // Open starts an embedded member and returns a handle to its grid. A single-member grid is ready

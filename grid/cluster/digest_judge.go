@@ -3,7 +3,7 @@ package cluster
 import (
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // voterDigest is one voter's digest of a partition at a mark.

@@ -70,7 +70,7 @@
 //
 // # Out of scope
 //
-// The package does not interpret entries (grid/space does), implement consensus (grid/replica does)
+// The package does not interpret entries (grid/space does), implement consensus (grid/internal/replica does)
 // or write stores (datapump and writer do). Without [NodeConfig.Security] it has no users, and
 // serves any client that can reach its listener.
 package cluster

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/status/profile"

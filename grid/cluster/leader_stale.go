@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // dismissStale removes a replica that has lost acknowledged log entries because its member's disk was

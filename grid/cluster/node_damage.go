@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // ErrDamaged is returned when a member's data is damaged and it is not safe to continue.

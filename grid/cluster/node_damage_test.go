@@ -18,7 +18,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 	"github.com/spacegrid/spacegrid/internal/status/recovery"
 )

@@ -74,6 +74,6 @@
 //
 // # What it does not do
 //
-// It does not agree with anybody (grid/replica), does not know who holds which
+// It does not agree with anybody (grid/internal/replica), does not know who holds which
 // partition (grid/cluster), and does not write to a store (datapump, writer).
 package space

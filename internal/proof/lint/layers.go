@@ -47,7 +47,7 @@ type restriction struct {
 	stdOnly bool     // no third-party import at all
 }
 
-// clientSide lists what the light client is built from. None of it may reach grid/cluster or grid/replica,
+// clientSide lists what the light client is built from. None of it may reach grid/cluster or grid/internal/replica,
 // which link raft and Pebble.
 var clientSide = []string{
 	"grid/space/...", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
@@ -79,10 +79,11 @@ var restrictions = []restriction{
 	{pkg: "grid/client", only: clientSide},
 
 	// The order inside grid. Only its root and grid/internal connect a cluster with pumps, writers and readers.
-	{pkg: "grid/replica/...", only: []string{"grid/space/...", "internal/..."}},
+	{pkg: "grid/internal/replica/...", only: []string{"grid/space/...", "internal/..."}},
+	{pkg: "grid/replica", only: []string{"grid/internal/replica"}},
 	{pkg: "grid/internal/view", only: []string{"grid/space", "grid/internal/pending", "internal/..."}},
 	{pkg: "grid/cluster/internal/...", only: append([]string{"grid/cluster/internal/..."}, clientSide...)},
-	{pkg: "grid/cluster/...", only: append([]string{"grid/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
+	{pkg: "grid/cluster/...", only: append([]string{"grid/internal/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
 
 	// Units and ports use the grid's public API, and no port imports another.
 	{pkg: "processingunit/...", only: []string{"grid", "grid/space/...", "internal/..."}},

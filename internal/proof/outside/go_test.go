@@ -86,7 +86,7 @@ func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
 	m.run(t, dir, `cp -r "$CHECKOUT/internal/proof/outside/testdata/buy" .`)
 	deps := m.run(t, dir, `CGO_ENABLED=1 go list -deps -f '{{if not .Standard}}{{.ImportPath}} cgo={{len .CgoFiles}}{{end}}' ./buy`)
-	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
+	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/internal/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
 		t.Errorf("the light client links %q", heavy)
 	}
 	m.run(t, dir, `GOFLAGS=-trimpath go build -o bin/ ./buy`)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // Only one membership change runs at a time; a concurrent one is rejected.

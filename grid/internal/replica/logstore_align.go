@@ -28,6 +28,9 @@ type alignedLog interface {
 	awaitSync(ctx context.Context, index uint64) error
 }
 
+// AlignedLog names the parameter of AlignLog for the alias in grid/replica.
+type AlignedLog = alignedLog
+
 // AlignLog makes log (a GroupLog or a Ring) consistent with the snapshot that raft is about to
 // start from. Call it before every raft.NewRaft with the index and term of the newest valid
 // snapshot, or zeros if there is none. It reports whether it emptied the log.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // withNotes makes every leader answer ReadIndex, with its member's name as the note.

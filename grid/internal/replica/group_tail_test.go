@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // tailed is a single-member group on disk whose callers may apply commands before they are logged.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // believer is a cluster whose leader has the longest lease that raft allows.

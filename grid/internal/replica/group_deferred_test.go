@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/replica"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
 // startLate starts a member whose restore finishes when something is sent to sm.later.

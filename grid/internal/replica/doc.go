@@ -1,9 +1,6 @@
 // Package replica runs raft groups: it replicates a log of commands among the members that host a
 // group, and applies the log to a state machine on each of them.
 //
-// Applications do not need this package. They use package grid, which reaches it through
-// grid/cluster.
-//
 // It is the only package that imports hashicorp/raft. [Group] and [StateMachine] hide raft's types;
 // the log stores, snapshot stores and transports below them implement raft's interfaces.
 //
