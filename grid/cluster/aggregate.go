@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
@@ -37,13 +38,13 @@ func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Agg
 	n.monitor.Usage.Read(q.Space, nil)
 	l := h.serving()
 	if level == Linearizable && l == nil {
-		return Aggregated{}, h.notLeader()
+		return Aggregated{}, h.NotLeader()
 	}
 	if len(q.Partitions) == 0 {
 		return Aggregated{}, &space.Error{Code: space.CodeInvalid, Detail: "an aggregate of no partition"}
 	}
 	for _, id := range q.Partitions {
-		p := h.fsm.partition(id)
+		p := h.FSM.Partition(id)
 		if p == nil {
 			return Aggregated{}, &NotLeaderError{Group: g}
 		}
@@ -175,13 +176,13 @@ func (t *aggregateScheduler) end(err error) {
 // the scan. If l is not nil, entries whose leases have expired on its clock are removed first, as
 // in read.
 func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q *Aggregate, turn *aggregateScheduler, id space.PartitionID) (*aggregate.Partial, error) {
-	p := h.fsm.partition(id)
+	p := h.FSM.Partition(id)
 	if p == nil {
-		return nil, &NotLeaderError{Group: h.id}
+		return nil, &NotLeaderError{Group: h.ID}
 	}
 	now := space.Never
 	if l != nil {
-		now = l.now(id)
+		now = l.Now(id)
 	}
 	for tries := 0; ; tries++ {
 		w := aggregateScan{ctx: ctx, pass: turn.pass, now: now}
@@ -213,7 +214,7 @@ func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q 
 		case !w.ended:
 			return w.part, nil
 		}
-		if err := h.tick(ctx, l, id); err != nil {
+		if err := l.Tick(ctx, id); err != nil {
 			return nil, err
 		}
 		if now, err = h.ended(ctx, id, now); err != nil {
@@ -226,13 +227,13 @@ func (h *groupReplica) aggregatePartition(ctx context.Context, l *leadership, q 
 // and by otherwise. In the first case, an entry that remains past its lease is waiting for the
 // outcome of a transaction, and counts until then.
 func (h *groupReplica) ended(ctx context.Context, id space.PartitionID, by space.Time) (space.Time, error) {
-	err := h.group.Inspect(ctx, func() {
-		if p := h.fsm.partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
+	err := h.Raft.Inspect(ctx, func() {
+		if p := h.FSM.Partition(id); p == nil || p.NextDeadline() > by || p.NextDeadline() == space.Never {
 			by = space.Never
 		}
 	})
 	if err != nil {
-		return by, h.closing(err)
+		return by, h.Closing(err)
 	}
 	return by, nil
 }
@@ -242,13 +243,13 @@ func (h *groupReplica) ended(ctx context.Context, id space.PartitionID, by space
 func (h *groupReplica) walkGathered(ctx context.Context, w *aggregateScan, turn *aggregateScheduler, id space.PartitionID, of space.ID) (bool, error) {
 	var found []space.Entry
 	reach := space.Unindexed
-	err := h.group.Inspect(ctx, func() {
-		if p := h.fsm.partition(id); p != nil {
+	err := h.Raft.Inspect(ctx, func() {
+		if p := h.FSM.Partition(id); p != nil {
 			found, reach = p.Gather(nil, of, turn.pass)
 		}
 	})
 	if err != nil {
-		return false, h.closing(err)
+		return false, h.Closing(err)
 	}
 	if reach == space.Unindexed {
 		turn.scan.Store(true) // all partitions have the same indexes
@@ -261,26 +262,21 @@ func (h *groupReplica) walkGathered(ctx context.Context, w *aggregateScan, turn 
 	return reach == space.Indexed, nil
 }
 
-// closing returns the error for a failed Group.Inspect.
-func (h *groupReplica) closing(err error) error {
-	return fmt.Errorf("%w: the replica of group %d is closing, or the request's time is up: %w", ErrUnavailable, h.id, rpc.WithoutDoubt(err))
-}
-
 // walkCut aggregates a snapshot of a space, taken between two commands.
 func (h *groupReplica) walkCut(ctx context.Context, w *aggregateScan, id space.PartitionID, of space.ID) error {
 	var content *space.Content
-	err := h.group.Inspect(ctx, func() {
-		if p := h.fsm.partition(id); p != nil {
+	err := h.Raft.Inspect(ctx, func() {
+		if p := h.FSM.Partition(id); p != nil {
 			content, w.code = p.Content(of)
 		}
 	})
 	switch {
 	case err != nil:
-		return h.closing(err)
+		return h.Closing(err)
 	case content != nil:
 		content.Scan(w.entry)
 	case w.code == space.OK:
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	return nil
 }
@@ -337,17 +333,17 @@ func fieldsOf(e *space.Entry) []byte {
 func (h *groupReplica) count(ctx context.Context, l *leadership, q *Aggregate) (int, error) {
 	for {
 		n, gone := 0, false
-		var due []systemCommand
+		var due []group.SystemCommand
 		look := func() {
 			for _, id := range q.Partitions {
-				p := h.fsm.partition(id)
+				p := h.FSM.Partition(id)
 				if p == nil {
 					gone = true
 					return
 				}
 				if l != nil {
-					if d := p.NextDeadline(); d != space.Never && d <= l.now(id) {
-						due = append(due, systemCommand{id, space.TickCommand()})
+					if d := p.NextDeadline(); d != space.Never && d <= l.Now(id) {
+						due = append(due, group.SystemCommand{Partition: id, Command: space.TickCommand()})
 					}
 				}
 				n += p.Count(q.Space)
@@ -355,16 +351,16 @@ func (h *groupReplica) count(ctx context.Context, l *leadership, q *Aggregate) (
 		}
 		if l == nil {
 			look()
-		} else if err := h.group.Inspect(ctx, look); err != nil {
-			return 0, h.closing(err)
+		} else if err := h.Raft.Inspect(ctx, look); err != nil {
+			return 0, h.Closing(err)
 		}
 		switch {
 		case gone:
-			return 0, &NotLeaderError{Group: h.id}
+			return 0, &NotLeaderError{Group: h.ID}
 		case len(due) == 0:
 			return n, nil
 		}
-		if err := h.proposeSystem(ctx, l, due); err != nil {
+		if err := l.ProposeSystem(ctx, due); err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 		}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -313,3 +314,7 @@ func NewRouter(cfg RouterConfig) *Router { return router.NewRouter(cfg) }
 func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
 	return router.NewRemoteTopology(dial, addrs)
 }
+
+// ErrStoreMoved is returned when a replica must load a partition from its member's store at a given
+// position, but the store is at a different one.
+var ErrStoreMoved = group.ErrStoreMoved

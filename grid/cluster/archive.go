@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -49,7 +50,7 @@ const (
 // stores of the group's members. Any replica reads archived entries through it. The leader also evicts
 // entries (archive_evict.go) and loads them back (archive_refill.go).
 type archiver struct {
-	*raftGroup
+	*group.Group
 	member   storeClient
 	name     MemberID // of this member
 	hasStore bool     // this member has a store
@@ -128,13 +129,13 @@ var errAlone = errors.New("there is no other store")
 // members, and during a move of the partition the members of the source group.
 func (a *archiver) stores(p space.PartitionID) []MemberID {
 	all := []MemberID{a.name}
-	for _, m := range a.group.Status().Members {
+	for _, m := range a.Raft.Status().Members {
 		if id := MemberID(m.ID.Member); id != a.name {
 			all = append(all, id)
 		}
 	}
-	s := a.control.State()
-	if mv, ok := control.ScaleOf(s).MoveOf(a.id); ok && mv.Partition == p {
+	s := a.Control.State()
+	if mv, ok := control.ScaleOf(s).MoveOf(a.ID); ok && mv.Partition == p {
 		for _, r := range s.Groups[mv.From-1].Replicas {
 			if !slices.Contains(all, r.Member) {
 				all = append(all, r.Member)
@@ -144,15 +145,9 @@ func (a *archiver) stores(p space.PartitionID) []MemberID {
 	return all
 }
 
-// covers returns the last change of the partition that a store at the given position holds. It
-// returns false if the position belongs to another history.
-func (c *hostedPartition) covers(at space.Position) (space.Seq, bool) {
-	return at.Seq, at.History == c.History() || at == c.epochInfo.Load().origin
-}
-
 // fetch looks up entries of one space in the first store that has caught up with the partition's
 // archive, and returns that store's position. The result may cover only a prefix of gets.
-func (a *archiver) fetch(ctx context.Context, p *hostedPartition, gets []Get) (found []Found, at space.Seq, err error) {
+func (a *archiver) fetch(ctx context.Context, p *group.Hosted, gets []Get) (found []Found, at space.Seq, err error) {
 	at, err = a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
 		found, at, err = a.member.lookup(ctx, m, gets)
 		return at, err
@@ -163,20 +158,20 @@ func (a *archiver) fetch(ctx context.Context, p *hostedPartition, gets []Get) (f
 // askStores tries the stores in turn until one answers that has reached the change returned by need,
 // and returns that store's position. need runs while no command is being applied. askStores fails
 // with ErrUnavailable after archiveTime.
-func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
+func (a *archiver) askStores(ctx context.Context, p *group.Hosted, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTime)
 	defer cancel()
 	reason := errBehind
 	for {
 		var least space.Seq
-		if err := a.group.Inspect(ctx, func() { least = need() }); err != nil {
+		if err := a.Raft.Inspect(ctx, func() { least = need() }); err != nil {
 			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 		}
 		for _, m := range a.stores(p.ID()) {
 			at, err := ask(ctx, m)
 			if err != nil {
 				reason = err
-			} else if seq, ok := p.covers(at); ok && seq >= least {
+			} else if seq, ok := p.Covers(at); ok && seq >= least {
 				return seq, nil
 			}
 		}
@@ -187,12 +182,12 @@ func (a *archiver) askStores(ctx context.Context, p *hostedPartition, need func(
 }
 
 // readArchived reads an entry that is not in memory.
-func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
+func (a *archiver) readArchived(ctx context.Context, p *group.Hosted, get *Get, found *Found) error {
 	if p.Source(get.Space).OnMiss {
 		return a.misses.read(ctx, p, get, found)
 	}
 	archived := false
-	err := a.group.Inspect(ctx, func() {
+	err := a.Raft.Inspect(ctx, func() {
 		if archived = p.Archived(get.Space, get.Key); !archived {
 			found.Entry, found.Code = p.Get(get.Space, get.Key)
 		}
@@ -215,8 +210,8 @@ func (a *archiver) readArchived(ctx context.Context, p *hostedPartition, get *Ge
 	return nil
 }
 
-// unknown returns, by space, the keys of ops that are not in memory and may be archived.
-func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
+// unknownKeys returns, by space, the keys of ops that are not in memory and may be archived.
+func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]Get {
 	var by map[space.ID][]Get
 	for i := range ops {
 		o := &ops[i]
@@ -239,13 +234,13 @@ func (c *hostedPartition) unknown(ops []space.Op) map[space.ID][]Get {
 // that need the entries, and submitLoaded retries them.
 func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
 	var loads []Submission
-	for p, ops := range a.fsm.opsIn(subs, (*hostedPartition).Archives) {
-		for id, gets := range p.unknown(ops) {
+	for p, ops := range a.FSM.OpsIn(subs, (*group.Hosted).Archives) {
+		for id, gets := range unknownKeys(p, ops) {
 			found, at, err := a.member.lookup(ctx, a.name, gets)
 			if err != nil {
 				continue
 			}
-			if seq, ok := p.covers(at); ok {
+			if seq, ok := p.Covers(at); ok {
 				load := a.loadCommand(id, seq, gets, found)
 				loads = append(loads, Submission{Partition: p.ID(), Command: load.Append(nil)})
 			}
@@ -265,13 +260,13 @@ func (a *archiver) loadCommand(id space.ID, at space.Seq, gets []Get, found []Fo
 }
 
 // loadFrom loads keys of one space from the stores into memory.
-func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartition, gets []Get) error {
+func (a *archiver) loadFrom(ctx context.Context, l *group.Leadership, p *group.Hosted, gets []Get) error {
 	for len(gets) > 0 {
 		load, left, err := a.fetchLoad(ctx, p, gets)
 		if err != nil {
 			return err
 		}
-		out := a.propose(ctx, l, []Submission{load})[0]
+		out := l.Propose(ctx, []Submission{load})[0]
 		if out.Err != nil {
 			// The command that needs the entries has had no effect, whatever happened to the load.
 			return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(out.Err))
@@ -291,7 +286,7 @@ func (a *archiver) loadFrom(ctx context.Context, l *leadership, p *hostedPartiti
 }
 
 // fetchLoad returns the command that loads a prefix of gets from the stores, and the remaining gets.
-func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get) (load Submission, left []Get, err error) {
+func (a *archiver) fetchLoad(ctx context.Context, p *group.Hosted, gets []Get) (load Submission, left []Get, err error) {
 	found, at, err := a.fetch(ctx, p, gets)
 	if err != nil {
 		return Submission{}, nil, err
@@ -302,15 +297,15 @@ func (a *archiver) fetchLoad(ctx context.Context, p *hostedPartition, gets []Get
 
 // submitLoaded retries a command that was rejected because it needs archived entries. It proposes the
 // command together with their loads, until the command finds them in memory or ctx ends.
-func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submission) Outcome {
-	for ctx.Err() == nil && a.fsm.partition(sub.Partition) != nil {
+func (a *archiver) submitLoaded(ctx context.Context, l *group.Leadership, sub Submission) Outcome {
+	for ctx.Err() == nil && a.FSM.Partition(sub.Partition) != nil {
 		a.misses.loadFor(ctx, l, []Submission{sub})
 		lot, err := a.fetchLoads(ctx, sub)
 		if err != nil {
 			return Outcome{Err: err}
 		}
 		// Proposed separately, the entries might be evicted again before the command is applied.
-		out := a.propose(ctx, l, append(lot, sub))[len(lot)]
+		out := l.Propose(ctx, append(lot, sub))[len(lot)]
 		if out.Err != nil || !space.Needs(out.Reply) {
 			return out
 		}
@@ -320,8 +315,8 @@ func (a *archiver) submitLoaded(ctx context.Context, l *leadership, sub Submissi
 
 // fetchLoads returns the commands that load the archived entries needed by sub, from any store that has them.
 func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Submission, err error) {
-	for p, ops := range a.fsm.opsIn([]Submission{sub}, func(*hostedPartition) bool { return true }) {
-		for _, gets := range p.unknown(ops) {
+	for p, ops := range a.FSM.OpsIn([]Submission{sub}, func(*group.Hosted) bool { return true }) {
+		for _, gets := range unknownKeys(p, ops) {
 			for len(gets) > 0 {
 				load, left, err := a.fetchLoad(ctx, p, gets)
 				if err != nil {
@@ -336,7 +331,7 @@ func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Subm
 
 // Stored implements StoreSource. It waits up to storedTime for a store that has reached at.
 func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
-	n, p := s.h.n, s.h.fsm.partitionOrFrozen(s.id)
+	n, p := s.h.n, s.h.FSM.PartitionOrFrozen(s.id)
 	archive, ok := n.cfg.Store.(Archive)
 	if !ok || p == nil {
 		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
@@ -356,7 +351,7 @@ func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID
 
 // readAny streams the entries of the first store that has reached at, and reports whether streaming
 // began. It skips this member's store if that is the destination or is suspect.
-func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPartition, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
+func (s *storeSource) readAny(ctx context.Context, archive Archive, p *group.Hosted, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
 	n := s.h.n
 	_, doubted := s.h.suspectStores.Load(s.id)
 	reason := errAlone
@@ -366,7 +361,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *hostedPar
 		}
 		err := n.readStore(ctx, m, s.id, func(r io.Reader) error {
 			return archive.ReadEntries(r, func(pos space.Position) error {
-				if seq, ok := p.covers(pos); !ok || seq < p.storeSeq(at) {
+				if seq, ok := p.Covers(pos); !ok || seq < p.StoreSeq(at) {
 					return errBehind
 				}
 				begun = true

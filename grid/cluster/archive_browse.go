@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
@@ -33,9 +34,9 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 	}
 	l := h.serving()
 	if level == Linearizable && l == nil {
-		return Browsed{}, h.notLeader()
+		return Browsed{}, h.NotLeader()
 	}
-	p := h.fsm.partition(q.Partition)
+	p := h.FSM.Partition(q.Partition)
 	if p == nil {
 		return Browsed{}, &NotLeaderError{Group: g}
 	}
@@ -57,8 +58,8 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 		return Browsed{}, err
 	}
 	first := q.Since == 0
-	if last := p.lastLogged(); first || q.Since > last {
-		q.Since = p.storeSeq(last) // Since exceeds last after a cold start from stores that lacked the latest changes
+	if last := p.LastLogged(); first || q.Since > last {
+		q.Since = p.StoreSeq(last) // Since exceeds last after a cold start from stores that lacked the latest changes
 	}
 	b := Browsed{}
 	if first {
@@ -84,21 +85,21 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 
 // storeless reports whether a partition cannot have archived entries: this member has no store, and
 // no other store has acknowledged a change of the partition.
-func (h *groupReplica) storeless(ctx context.Context, p *hostedPartition) (none bool, err error) {
+func (h *groupReplica) storeless(ctx context.Context, p *group.Hosted) (none bool, err error) {
 	if h.n.cfg.Store != nil {
 		return false, nil
 	}
-	err = h.group.Inspect(ctx, func() {
+	err = h.Raft.Inspect(ctx, func() {
 		none = !slices.ContainsFunc(p.Status().Watermarks, func(w space.Watermark) bool { return w.Sink == space.StoreSink && w.Seq > 0 })
 	})
 	if err != nil {
-		return false, h.closing(err)
+		return false, h.Closing(err)
 	}
 	return none, nil
 }
 
 // browse fetches a page from the first store that has reached q.Since.
-func (a *archiver) browse(ctx context.Context, p *hostedPartition, q *Browse) (Browsed, error) {
+func (a *archiver) browse(ctx context.Context, p *group.Hosted, q *Browse) (Browsed, error) {
 	var b Browsed
 	_, err := a.askStores(ctx, p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
 		b, at, err = a.member.browse(ctx, m, q)
@@ -110,16 +111,16 @@ func (a *archiver) browse(ctx context.Context, p *hostedPartition, q *Browse) (B
 
 // refresh updates a page from a store with the entries in memory. If l is not nil, entries that have
 // expired by its clock are removed through the log first, as in read.
-func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *hostedPartition, q *Browse, f *space.Filter, b *Browsed) error {
+func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *group.Hosted, q *Browse, f *space.Filter, b *Browsed) error {
 	for ticked := false; ; ticked = true {
-		err := h.group.Inspect(ctx, func() { b.Entries, b.Code = p.Refresh(b.Entries, q.Space, f) })
+		err := h.Raft.Inspect(ctx, func() { b.Entries, b.Code = p.Refresh(b.Entries, q.Space, f) })
 		if err != nil {
-			return h.closing(err)
+			return h.Closing(err)
 		}
-		if l == nil || ticked || !anyPast(b.Entries, l.now(q.Partition)) {
+		if l == nil || ticked || !anyPast(b.Entries, l.Now(q.Partition)) {
 			return nil
 		}
-		if err := h.tick(ctx, l, q.Partition); err != nil {
+		if err := l.Tick(ctx, q.Partition); err != nil {
 			return err
 		}
 	}

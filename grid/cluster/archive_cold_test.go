@@ -34,7 +34,7 @@ func fillLimited(t *testing.T, r *Router) space.ID {
 func (n *localNode) resident(id space.ID) (bytes int64) {
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				bytes += p.Resident(id)
 			}
 		}

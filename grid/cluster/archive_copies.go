@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -15,7 +16,7 @@ import (
 
 // archiveSeq returns the change that a store must have reached to hold every archived entry of the
 // partition, or 0 if nothing is archived. Only the apply goroutine may call it.
-func (c *hostedPartition) archiveSeq() (least space.Seq) {
+func archiveSeq(c *group.Hosted) (least space.Seq) {
 	if !c.Archives() {
 		return 0
 	}
@@ -30,16 +31,16 @@ func (c *hostedPartition) archiveSeq() (least space.Seq) {
 // storeHasArchive reports whether this member's store, whose watermarks are marks, has caught up with
 // the partition's archived entries. Once it has, the result stays true, since any store lags briefly.
 // Only the apply goroutine may call it.
-func (c *hostedPartition) storeHasArchive(marks map[space.PartitionID]space.Seq, doubted bool) bool {
-	if c.storeBacked.Load() && !doubted { // the partition was loaded from this store
-		c.archiveStored.Store(true)
+func storeHasArchive(c *group.Hosted, marks map[space.PartitionID]space.Seq, doubted bool) bool {
+	if c.StoreBacked.Load() && !doubted { // the partition was loaded from this store
+		c.ArchiveStored.Store(true)
 	}
-	if c.archiveStored.Load() {
+	if c.ArchiveStored.Load() {
 		return true
 	}
-	least := c.archiveSeq()
+	least := archiveSeq(c)
 	if least > 0 && marks[c.ID()] >= least {
-		c.archiveStored.Store(true)
+		c.ArchiveStored.Store(true)
 	}
 	return marks[c.ID()] >= least
 }
@@ -55,9 +56,9 @@ type replicaPartition struct {
 // waiting for them would never end.
 func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica) bool {
 	need := map[space.PartitionID]space.Seq{}
-	err := a.group.Inspect(ctx, func() {
-		for id, p := range a.fsm.all() {
-			least := p.archiveSeq()
+	err := a.Raft.Inspect(ctx, func() {
+		for id, p := range a.FSM.All() {
+			least := archiveSeq(p)
 			if p.Level() >= space.LevelManaged { // a leaving member's directory may be deleted
 				for _, w := range p.Status().Watermarks {
 					if w.Sink == space.StoreSink {
@@ -105,12 +106,12 @@ func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.Parti
 // store at all.
 func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
 	if m == a.name {
-		return a.member.report(a.id), a.hasStore, nil
+		return a.member.report(a.ID), a.hasStore, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
 	defer cancel()
 	e := &codec.Encoder{}
-	e.Uint(uint64(a.id))
+	e.Uint(uint64(a.ID))
 	b, err := a.member.call(ctx, m, rpc.CallReport, e.B)
 	if err != nil {
 		return nil, false, err

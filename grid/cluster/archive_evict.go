@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -32,12 +33,12 @@ type clockHand struct {
 // evict reloads archived entries that have become hot, and then evicts entries of spaces that are
 // near their memory limit. It uses the CLOCK (second chance) algorithm: the scan cycles through a
 // space and skips an entry once if it was used since the last pass.
-func (a *archiver) evict(ctx context.Context, l *leadership) error {
+func (a *archiver) evict(ctx context.Context, l *group.Leadership) error {
 	if err := a.reloadHot(ctx, l); err != nil {
 		return err
 	}
-	s := a.control.State()
-	var commands []systemCommand
+	s := a.Control.State()
+	var commands []group.SystemCommand
 	crowded := map[space.ID]crowdedSpace{}
 	for i := range s.Spaces {
 		def := &s.Spaces[i]
@@ -46,7 +47,7 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 		}
 		share, use := def.Share(len(s.Table)), a.member.useOf(def.ID, def.MemoryLimit)
 		if use.uneven || use.above(archiveFrom) {
-			pinned, err := a.pinned(ctx, def.ID)
+			pinned, err := allPinned(ctx, a.Group, def.ID)
 			if err != nil {
 				return err
 			}
@@ -56,7 +57,7 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 				continue
 			}
 		}
-		for id, p := range a.fsm.all() {
+		for id, p := range a.FSM.All() {
 			excess := use.excessOf(p.Resident(def.ID), share)
 			if excess == 0 {
 				continue
@@ -65,11 +66,11 @@ func (a *archiver) evict(ctx context.Context, l *leadership) error {
 			if err != nil {
 				return err
 			}
-			commands = append(commands, systemCommand{id, c})
+			commands = append(commands, group.SystemCommand{Partition: id, Command: c})
 		}
 	}
 	a.crowded.Store(&crowded)
-	return a.proposeSystem(ctx, l, commands)
+	return l.ProposeSystem(ctx, commands)
 }
 
 // excessOf returns the bytes to evict from a partition. Each keeps to its share. If some cannot, and the space as a
@@ -85,21 +86,21 @@ func (u spaceUse) excessOf(resident, share int64) (bytes int64) {
 	return bytes
 }
 
-// pinned reports whether no entry of a space in this group can be evicted, however long a write waits.
-func (h *raftGroup) pinned(ctx context.Context, id space.ID) (bool, error) {
+// allPinned reports whether no entry of a space in this group can be evicted, however long a write waits.
+func allPinned(ctx context.Context, h *group.Group, id space.ID) (bool, error) {
 	pinned := true
-	for _, p := range h.fsm.all() {
-		if err := h.group.Inspect(ctx, func() { pinned = p.Pinned(id, archiveLook) }); err != nil || !pinned {
+	for _, p := range h.FSM.All() {
+		if err := h.Raft.Inspect(ctx, func() { pinned = p.Pinned(id, archiveLook) }); err != nil || !pinned {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-func (a *archiver) victims(ctx context.Context, p *hostedPartition, id space.ID, bytes int64) (space.Command, error) {
+func (a *archiver) victims(ctx context.Context, p *group.Hosted, id space.ID, bytes int64) (space.Command, error) {
 	at := clockHand{p.ID(), id}
 	var orders []uint64
-	err := a.group.Inspect(ctx, func() {
+	err := a.Raft.Inspect(ctx, func() {
 		spare := func(key []byte) bool { return a.recency.testAndClear(id, key) }
 		orders, a.clockHands[at] = p.Victims(nil, id, a.clockHands[at], bytes, archiveLook, spare)
 	})
@@ -190,14 +191,14 @@ func (r *accessTracker) take() []Get {
 }
 
 // reloadHot loads the archived entries that were recently read more than once.
-func (a *archiver) reloadHot(ctx context.Context, l *leadership) error {
+func (a *archiver) reloadHot(ctx context.Context, l *group.Leadership) error {
 	by := map[clockHand][]Get{}
 	for _, g := range a.recency.take() {
 		at := clockHand{g.Partition, g.Space}
 		by[at] = append(by[at], g)
 	}
 	for at, gets := range by {
-		p := a.fsm.partition(at.partition)
+		p := a.FSM.Partition(at.partition)
 		if p == nil {
 			continue
 		}

@@ -49,7 +49,7 @@ func TestWritesBesideAnArchiveOverSlowLinks(t *testing.T) {
 		for _, n := range g.nodes {
 			for i := range n.groups {
 				if h := n.groups[i].Load(); h != nil && h.serving() != nil {
-					for _, p := range h.fsm.all() {
+					for _, p := range h.FSM.All() {
 						archived += p.ArchivedCount(made.Space)
 					}
 				}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -35,7 +36,7 @@ func (n *localNode) useOf(id space.ID, limit int64) (u spaceUse) {
 	share := limit / int64(max(len(n.control.State().Table), 1))
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				resident := p.Resident(id)
 				u.resident, u.limit, u.uneven = u.resident+resident, u.limit+share, u.uneven || resident > share*archiveHold/100
 			}
@@ -53,7 +54,7 @@ func (n *localNode) pinnedEverywhere(ctx context.Context, id space.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pinnedTime)
 	defer cancel()
 	for h := range n.replicas() {
-		if pinned, err := h.pinned(ctx, id); err != nil || !pinned {
+		if pinned, err := allPinned(ctx, &h.Group, id); err != nil || !pinned {
 			return false
 		}
 	}
@@ -72,8 +73,8 @@ func (a *archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
 // or when ctx ends, and at once if eviction cannot help.
 func (a *archiver) awaitMemory(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
 	var checked []space.ID
-	for partition, part := range partsOf(home, c) {
-		p := a.fsm.partition(partition)
+	for partition, part := range group.PartsOf(home, c) {
+		p := a.FSM.Partition(partition)
 		if p == nil || !p.Archives() {
 			continue
 		}
@@ -85,11 +86,11 @@ func (a *archiver) awaitMemory(ctx context.Context, home space.PartitionID, c *s
 			}
 			// The sum is needed only if some partition exceeds its share.
 			_, crowded := a.crowdedSpace(id)
-			if !crowded && p.Resident(id) <= limit/int64(len(a.control.State().Table))*archiveHold/100 {
+			if !crowded && p.Resident(id) <= limit/int64(len(a.Control.State().Table))*archiveHold/100 {
 				continue
 			}
 			checked = append(checked, id)
-			if a.member.useOf(id, limit).above(archiveHold) && growth.Of(c.Ops) == growth.Adds && a.grows(home, c, id) {
+			if a.member.useOf(id, limit).above(archiveHold) && growth.Of(c.Ops) == growth.Adds && grows(a.Group, home, c, id) {
 				if err := a.awaitEviction(ctx, id, limit, until); err != nil {
 					return err
 				}
@@ -117,7 +118,7 @@ func (a *archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, 
 // noMemory says that a space is at its memory limit.
 func (a *archiver) noMemory(id space.ID) string {
 	name := fmt.Sprint(id)
-	if def, ok := a.control.State().SpaceByID(id); ok {
+	if def, ok := a.Control.State().SpaceByID(id); ok {
 		name = strconv.Quote(def.Name)
 	}
 	return fmt.Sprintf("space %s has used its memory limit up, and its entries cannot go to the archive", name)

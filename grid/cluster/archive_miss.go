@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -39,7 +40,7 @@ type rowFinder interface {
 // query in flight, and the keys that arrive meanwhile form the next one. Results reach the requests
 // through the partition, which decides whether they are still valid.
 type missLoader struct {
-	*raftGroup
+	*group.Group
 	rows    rowFinder // nil if the member has no readers
 	workers sync.WaitGroup
 
@@ -65,9 +66,9 @@ func (m *missLoader) close() {
 }
 
 // loadFor loads the rows that commands need, before they are proposed.
-func (m *missLoader) loadFor(ctx context.Context, l *leadership, subs []Submission) {
+func (m *missLoader) loadFor(ctx context.Context, l *group.Leadership, subs []Submission) {
 	var gets []Get
-	for p, ops := range m.fsm.opsIn(subs, (*hostedPartition).LoadsOnMiss) {
+	for p, ops := range m.FSM.OpsIn(subs, (*group.Hosted).LoadsOnMiss) {
 		for j := range ops {
 			if o := &ops[j]; p.NeedsRow(o) {
 				gets = append(gets, Get{Partition: p.ID(), Space: o.Space, Key: o.Key})
@@ -78,14 +79,14 @@ func (m *missLoader) loadFor(ctx context.Context, l *leadership, subs []Submissi
 }
 
 // read answers a get that has missed. A follower refers to the leader.
-func (m *missLoader) read(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
+func (m *missLoader) read(ctx context.Context, p *group.Hosted, get *Get, found *Found) error {
 	for {
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code != space.CodeArchived {
 			return nil
 		}
-		l := m.serving()
-		if l == nil || m.fsm.partition(get.Partition) != p {
-			return m.notLeader()
+		l := m.Leadership()
+		if l == nil || m.FSM.Partition(get.Partition) != p {
+			return m.NotLeader()
 		}
 		if err := m.load(ctx, l, []Get{*get}); err != nil {
 			return err
@@ -95,7 +96,7 @@ func (m *missLoader) read(ctx context.Context, p *hostedPartition, get *Get, fou
 
 // load returns when the partitions have an answer for those gets that miss. If the database gives
 // none within missWait, the answer is space.CodeUnreachable.
-func (m *missLoader) load(ctx context.Context, l *leadership, gets []Get) error {
+func (m *missLoader) load(ctx context.Context, l *group.Leadership, gets []Get) error {
 	if gets = m.missing(gets); len(gets) == 0 {
 		return nil
 	}
@@ -129,7 +130,7 @@ func (m *missLoader) load(ctx context.Context, l *leadership, gets []Get) error 
 // missing returns the gets that need a look-up.
 func (m *missLoader) missing(gets []Get) (left []Get) {
 	for _, get := range gets {
-		if p := m.fsm.partition(get.Partition); p != nil && p.LoadsOnMiss() && p.NeedsRow(&space.Op{Code: space.OpRead, Space: get.Space, Key: get.Key}) {
+		if p := m.FSM.Partition(get.Partition); p != nil && p.LoadsOnMiss() && p.NeedsRow(&space.Op{Code: space.OpRead, Space: get.Space, Key: get.Key}) {
 			left = append(left, get)
 		}
 	}
@@ -183,7 +184,7 @@ func (m *missLoader) work(rows rowFinder, q *missQueue) {
 		err := m.lookUp(rows, m.missing(batch))
 		m.mu.Lock()
 		if err != nil {
-			m.log.Debug("rows were not loaded", "space", batch[0].Space, "err", err)
+			m.Log.Debug("rows were not loaded", "space", batch[0].Space, "err", err)
 			q.failed, batch, q.waiting = time.Now(), append(batch, q.waiting...), nil
 		}
 		for _, get := range batch {
@@ -196,11 +197,11 @@ func (m *missLoader) work(rows rowFinder, q *missQueue) {
 
 // lookUp asks the database for keys of one space, and proposes the results.
 func (m *missLoader) lookUp(finder rowFinder, gets []Get) error {
-	l := m.serving()
+	l := m.Leadership()
 	if l == nil || len(gets) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, missTimeout)
+	ctx, cancel := context.WithTimeout(m.Ctx, missTimeout)
 	defer cancel()
 	backlogs, err := m.backlogs(ctx, gets)
 	if err != nil {
@@ -233,7 +234,7 @@ func (m *missLoader) lookUp(finder rowFinder, gets []Get) error {
 // result returns the operation that reports a look-up without a row.
 func (m *missLoader) result(get *Get, since space.Seq, code space.Code) space.Op {
 	o := space.Op{Code: space.OpLoadRow, Space: get.Space, Key: get.Key, Match: since, Limit: int(code)}
-	if p := m.fsm.partition(get.Partition); p != nil {
+	if p := m.FSM.Partition(get.Partition); p != nil {
 		o.Target = p.Source(get.Space).Number
 	}
 	return o
@@ -261,12 +262,12 @@ func fillResults(ops []space.Op, rows []source.Row, lease time.Duration) {
 }
 
 // install proposes results, each as a command of its own in the partition of its get.
-func (m *missLoader) install(ctx context.Context, l *leadership, gets []Get, ops []space.Op) error {
-	commands := make([]systemCommand, len(ops))
+func (m *missLoader) install(ctx context.Context, l *group.Leadership, gets []Get, ops []space.Op) error {
+	commands := make([]group.SystemCommand, len(ops))
 	for i := range ops {
-		commands[i] = systemCommand{gets[i].Partition, space.Command{Ops: ops[i : i+1]}}
+		commands[i] = group.SystemCommand{Partition: gets[i].Partition, Command: space.Command{Ops: ops[i : i+1]}}
 	}
-	return m.proposeSystem(ctx, l, commands)
+	return l.ProposeSystem(ctx, commands)
 }
 
 // sinkBacklog is what a table lacks of one partition, as of the change seq.
@@ -279,10 +280,10 @@ type sinkBacklog struct {
 
 // backlogs returns the backlog of each partition of gets, which are of one space.
 func (m *missLoader) backlogs(ctx context.Context, gets []Get) (map[space.PartitionID]sinkBacklog, error) {
-	id, statuses := gets[0].Space, map[*hostedPartition]space.Status{}
-	err := m.group.Inspect(ctx, func() {
+	id, statuses := gets[0].Space, map[*group.Hosted]space.Status{}
+	err := m.Raft.Inspect(ctx, func() {
 		for i := range gets {
-			if p := m.fsm.partition(gets[i].Partition); p != nil {
+			if p := m.FSM.Partition(gets[i].Partition); p != nil {
 				statuses[p] = p.Status()
 			}
 		}
@@ -302,7 +303,7 @@ func (m *missLoader) backlogs(ctx context.Context, gets []Get) (map[space.Partit
 
 // sinkWatermark returns the last change of a partition that a reader's sink is known to have.
 func (m *missLoader) sinkWatermark(status *space.Status, reader uint64) (space.Watermark, bool) {
-	for _, r := range m.control.State().Readers {
+	for _, r := range m.Control.State().Readers {
 		for _, w := range status.Watermarks {
 			if r.Number == reader && w.Sink == r.Sink {
 				return w, true
@@ -342,7 +343,7 @@ func unwrittenKeys(p *space.Partition, id space.ID, written space.Watermark, to 
 // admitSourced checks a command against the readers of its spaces. A write to a read-only space is
 // refused here, where the error can name the reader, unless other operations of the command would
 // succeed without it. Apply refuses it in any case.
-func admitSourced(s *State, p *hostedPartition, c *space.Command) error {
+func admitSourced(s *State, p *group.Hosted, c *space.Command) error {
 	for i := range c.Ops {
 		o := &c.Ops[i]
 		if o.Code >= space.OpPutRow && o.Code <= space.OpSweepRows {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -36,10 +37,10 @@ type refillScan struct {
 
 // refill loads archived entries of spaces that have room for them. round is the number of the
 // leader's current round. refill runs last in a round, because an unresponsive store blocks it.
-func (a *archiver) refill(ctx context.Context, l *leadership, round uint64) error {
-	s := a.control.State()
+func (a *archiver) refill(ctx context.Context, l *group.Leadership, round uint64) error {
+	s := a.Control.State()
 	begun := time.Now()
-	for _, p := range a.fsm.all() {
+	for _, p := range a.FSM.All() {
 		if !p.Archives() {
 			continue
 		}
@@ -91,7 +92,7 @@ func (a *archiver) roomOf(p *space.Partition, id space.ID, partitions int) refil
 }
 
 // refillSome advances a scan by one page.
-func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, p *hostedPartition, id space.ID, room refillRoom) error {
+func (a *archiver) refillSome(ctx context.Context, l *group.Leadership, round uint64, p *group.Hosted, id space.ID, room refillRoom) error {
 	at := clockHand{p.ID(), id}
 	walk := a.refills[at]
 	q := Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
@@ -109,7 +110,7 @@ func (a *archiver) refillSome(ctx context.Context, l *leadership, round uint64, 
 	}
 	if len(stored) > 0 {
 		walk.loaded = true
-		if err := a.proposeSystem(ctx, l, []systemCommand{{p.ID(), space.LoadCommand(id, seq, stored)}}); err != nil {
+		if err := l.ProposeSystem(ctx, []group.SystemCommand{{Partition: p.ID(), Command: space.LoadCommand(id, seq, stored)}}); err != nil {
 			return err
 		}
 	}

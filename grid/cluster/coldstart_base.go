@@ -60,18 +60,9 @@ func (n *localNode) storesHaveBegun(ctx context.Context) bool {
 	})
 }
 
-// storeSeq returns the seq that a store or sink must have reached to hold the partition as of seq. The
-// base of a history and its origin are the same state.
-func (c *hostedPartition) storeSeq(seq space.Seq) space.Seq {
-	if seq == c.Base().Seq && seq != 0 {
-		return c.epochInfo.Load().origin.Seq
-	}
-	return seq
-}
-
 // Base tells a pump where the history began, if it skipped seqs.
 func (s *storeSource) Base() space.Base {
-	if p := s.h.fsm.partitionOrFrozen(s.id); p != nil {
+	if p := s.h.FSM.PartitionOrFrozen(s.id); p != nil {
 		return p.Base()
 	}
 	return space.Base{}

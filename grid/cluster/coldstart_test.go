@@ -65,8 +65,8 @@ func TestAColdStartReadsEachStore(t *testing.T) {
 		write(t, r, id, "k", "second")
 		for m, n := range g.nodes {
 			h := n.replicaOf(r.State().Table[p])
-			g.eventually("the store is read", func() bool { return !h.fsm.loading.Load() })
-			if members := h.group.Status().Members; len(members) != 3 {
+			g.eventually("the store is read", func() bool { return !h.FSM.Loading.Load() })
+			if members := h.Raft.Status().Members; len(members) != 3 {
 				t.Errorf("%s: %d replicas of three serve", m, len(members))
 			}
 			if !h.storeBacked() {
@@ -150,14 +150,14 @@ func TestGroupsServeWhileOthersReadTheirStores(t *testing.T) {
 		r := g.nodes["a"].Router()
 		g.eventually("a group serves", func() bool { return servedBy(g, "a") != nil })
 		h := servedBy(g, "a")
-		if members := h.group.Status().Members; len(voters(members)) != 3 {
+		if members := h.Raft.Status().Members; len(voters(members)) != 3 {
 			t.Errorf("it serves with %v", members)
 		}
-		if state, _ := g.nodes["c"].replicaOf(h.id).state(); state != stateLoading {
+		if state, _ := g.nodes["c"].replicaOf(h.ID).state(); state != stateLoading {
 			t.Errorf("the replica on c is %q", state)
 		}
 		g.crash("b") // a and c are the quorum for the following writes
-		key := keyOf(r, h.id)
+		key := keyOf(r, h.ID)
 		write(t, r, defaultSpace(t, r), key, "with c alone")
 		close(loaded)
 		g.start("b")
@@ -225,7 +225,7 @@ func TestADoubtfulStoreIsNoMatterOfOtherSinks(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})
 		g.eventually("the cluster is whole", g.whole)
 		h := servedBy(g, "a")
-		p := at(g.nodes["a"].Router(), keyOf(g.nodes["a"].Router(), h.id))
+		p := at(g.nodes["a"].Router(), keyOf(g.nodes["a"].Router(), h.ID))
 		own, other := storeSource{h: h, id: p}, storeSource{h: h, id: p, external: true}
 		last := own.Describe().Last
 		h.suspectStores.Store(p, struct{}{})
@@ -248,7 +248,7 @@ func TestWhoHoldsWritesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startWithStores(t, NodeConfig{})
 		g.eventually("the cluster is whole", g.whole)
-		id := servedBy(g, "a").id
+		id := servedBy(g, "a").ID
 		for m, n := range g.nodes {
 			h := n.groups[id].Load()
 			h.backpressure.Store(&backpressureState{behind: map[space.PartitionID]string{1: "pg, other"}})

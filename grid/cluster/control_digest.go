@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -76,30 +77,30 @@ func (cp *controlPlane) compareControl(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	opinions := []voterDigest{{voter: cp.identity.controlID, known: true, state: own.state}}
+	opinions := []group.VoterDigest{{Voter: cp.identity.controlID, Known: true, State: own.state}}
 	for _, m := range cp.cgroup.Status().Members {
 		if m.ID == cp.identity.controlID {
 			continue
 		}
-		o := voterDigest{voter: m.ID}
+		o := group.VoterDigest{Voter: m.ID}
 		if d, err := cp.controlDigestOf(ctx, MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
-			o.known, o.state = true, d.state
+			o.Known, o.State = true, d.state
 		}
 		opinions = append(opinions, o)
 	}
-	found := judge(opinions)
+	found := group.Judge(opinions)
 	differs := ""
 	switch {
-	case found.torn:
+	case found.Torn:
 		differs = "the members' control states differ, and no majority says which is right"
-	case len(found.odd) > 0:
-		differs = fmt.Sprintf("the control state of %v differs from that of the others", found.odd)
+	case len(found.Odd) > 0:
+		differs = fmt.Sprintf("the control state of %v differs from that of the others", found.Odd)
 	}
 	before := cp.differs.Swap(&differs)
 	if differs != "" && (before == nil || *before != differs) {
 		cp.log.Error(differs + " (start a member that is wrong with an empty data directory, and it takes the state of the others)")
 	}
-	if slices.Contains(found.odd, cp.identity.controlID) {
+	if slices.Contains(found.Odd, cp.identity.controlID) {
 		cp.handOverControl(ctx)
 	}
 }

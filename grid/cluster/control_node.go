@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
@@ -43,11 +44,11 @@ type controlPlane struct {
 
 // openGroup opens the replica. changed is called after every change of the control state.
 func (cp *controlPlane) openGroup(storage replica.GroupStorage, transport *replica.Transport, changed func()) (err error) {
-	cp.cmachine = &controlMachine{control: cp.control, changed: changed, haltState: haltState{end: cp.failStop}}
+	cp.cmachine = &controlMachine{control: cp.control, changed: changed, HaltState: group.HaltState{End: cp.failStop}}
 	cp.cgroup, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(ControlGroup), Self: cp.identity.controlID, Storage: storage, Transport: transport,
 		StateMachine: cp.cmachine, Timing: cp.cfg.Timing,
-		Observer: controlObserver{cp.roleChanged}, OnRolledBack: cp.roleChanged.Notify, OnUnread: cp.cmachine.halt,
+		Observer: controlObserver{cp.roleChanged}, OnRolledBack: cp.roleChanged.Notify, OnUnread: cp.cmachine.Halt,
 		Logger: cp.log.With("group", uint32(ControlGroup)),
 	})
 	return err
@@ -59,7 +60,7 @@ type controlMachine struct {
 	changed  func()
 	since    uint64 // index of the log entry that produced the state; see madeAt
 	restored bool   // the state came from a snapshot, so since is unknown
-	haltState
+	group.HaltState
 }
 
 var _ replica.StateMachine = (*controlMachine)(nil)
@@ -69,12 +70,12 @@ func (m *controlMachine) Apply(index uint64, commands [][]byte) [][]byte {
 	before := m.control.State()
 	replies := make([][]byte, len(commands))
 	for i, c := range commands {
-		if m.err != nil {
+		if m.Err != nil {
 			return replies
 		}
 		replies[i] = m.control.Apply(c)
 		if err := m.control.Unread(); err != nil {
-			m.halt(err)
+			m.Halt(err)
 		}
 	}
 	if m.control.State() != before {
@@ -86,8 +87,8 @@ func (m *controlMachine) Apply(index uint64, commands [][]byte) [][]byte {
 
 // Image implements replica.StateMachine. A State is immutable, so it needs no copy.
 func (m *controlMachine) Image() (replica.Image, error) {
-	if m.err != nil {
-		return nil, m.err
+	if m.Err != nil {
+		return nil, m.Err
 	}
 	return controlImage{m.control.State()}, nil
 }

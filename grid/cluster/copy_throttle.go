@@ -69,7 +69,7 @@ func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reade
 	if again := in.begun[group].Swap(true); paced && !again {
 		job = pace.Spare(copyPatience, nil)
 	}
-	return readerFunc(func(b []byte) (int, error) {
+	return throttledReader(func(b []byte) (int, error) {
 		job.Step()
 		n, err := r.Read(b[:min(len(b), partBytes)])
 		in.snapshots[group].advance(int64(n))
@@ -105,7 +105,7 @@ func (in *copyThrottle) refusalReason(q capacityRequest) string {
 	}
 	// No other group may feed a partition whose store position a local snapshot depends on.
 	for g := range n.groups {
-		if h := n.groups[g].Load(); q.Move && h != nil && (h.fsm.loading.Load() || h.storeBacked()) {
+		if h := n.groups[g].Load(); q.Move && h != nil && (h.FSM.Loading.Load() || h.storeBacked()) {
 			return "it has not finished its cold start"
 		}
 	}
@@ -165,3 +165,7 @@ func (p *copyProgress) view() scale.Copy {
 	}
 	return c
 }
+
+type throttledReader func([]byte) (int, error)
+
+func (f throttledReader) Read(b []byte) (int, error) { return f(b) }

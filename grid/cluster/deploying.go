@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -17,9 +18,6 @@ import (
 const (
 	// yieldAgain is the pause between two attempts of a deploying leader to transfer its leadership.
 	yieldAgain = 500 * time.Millisecond
-	// deployedPatience is how long a leader that has to go waits for a voter with its units to catch up, before it
-	// settles for one without. It is half of the time that a stopping member has for that.
-	deployedPatience = handOverTime / 2
 )
 
 // deployer is an Invoker whose handlers are registered some time after the member has started.
@@ -67,7 +65,7 @@ func (n *localNode) seemsDeploying(m MemberID) bool {
 // hasUnits reports whether a member has deployed its units. It also asks the member, because gossip may still describe
 // the process before a restart. Without an answer gossip decides, and a wrong transfer is undone by its receiver.
 func (lp *leaderLoop) hasUnits(ctx context.Context, m MemberID) bool {
-	if lp.deploying(m) {
+	if lp.Deploying(m) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
@@ -82,13 +80,13 @@ func (lp *leaderLoop) yield(ctx context.Context, s *State) (err error) {
 	if time.Since(lp.yielded) < yieldAgain || len(lp.verifier.differing()) > 0 {
 		return nil
 	}
-	for _, m := range byFitness(s, lp.group) {
+	for _, m := range group.ByFitness(s, lp.Raft) {
 		id := MemberID(m.ID.Member)
-		if !m.Voter || m.ID == lp.self || !lp.staying(id) || lp.deploying(id) || !lp.group.CaughtUp(m.ID) {
+		if !m.Voter || m.ID == lp.Self || !lp.Staying(id) || lp.Deploying(id) || !lp.Raft.CaughtUp(m.ID) {
 			continue
 		}
 		if lp.yielded = time.Now(); lp.hasUnits(ctx, id) {
-			if err = lp.transfer(ctx, m.ID); err == nil {
+			if err = lp.Transfer(ctx, m.ID); err == nil {
 				break
 			}
 		}

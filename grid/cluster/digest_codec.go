@@ -68,7 +68,7 @@ func (n *localNode) replicaForRequest(body []byte) (*groupReplica, digestRequest
 		return nil, q, rpc.Malformed(err)
 	}
 	h := n.replicaOf(q.group)
-	if h == nil || h.self.Incarnation != q.incarnation {
+	if h == nil || h.Self.Incarnation != q.incarnation {
 		return nil, q, rpc.ToWire(&NotLeaderError{Group: q.group})
 	}
 	return h, q, nil
@@ -82,7 +82,7 @@ func (n *localNode) answerDigest(ctx context.Context, body []byte) ([]byte, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTime)
 	defer cancel()
-	d, known := h.verifier.digests.wait(ctx, q.partition, q.mark)
+	d, known := h.verifier.digests.Wait(ctx, q.partition, q.mark)
 	return encodeDigest(d, known), nil
 }
 

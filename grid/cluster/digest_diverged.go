@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -17,8 +18,8 @@ import (
 // differing returns the group's partitions whose replicas are known to differ, by the
 // control state or by a comparison of this leader.
 func (c *replicaVerifier) differing() []space.PartitionID {
-	ps := append(c.foundDiffering(), control.Diverged(c.control.State())...)
-	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.fsm.partition(p) == nil })
+	ps := append(c.foundDiffering(), control.Diverged(c.Control.State())...)
+	ps = slices.DeleteFunc(ps, func(p space.PartitionID) bool { return c.FSM.Partition(p) == nil })
 	slices.Sort(ps)
 	return slices.Compact(ps)
 }
@@ -26,21 +27,21 @@ func (c *replicaVerifier) differing() []space.PartitionID {
 // recordDivergence brings the control state in line with this leader's verdict on a
 // partition, if it has one. After a failure reviewDiverged tries again.
 func (c *replicaVerifier) recordDivergence(ctx context.Context, p space.PartitionID) {
-	s := c.control.State()
+	s := c.Control.State()
 	differs, known := c.verdict(p)
 	if !known || s.Level < space.LevelAtomic || differs == slices.Contains(control.Diverged(s), p) {
 		return
 	}
-	if err := c.member.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && c.ctx.Err() == nil {
-		c.log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
+	if err := c.member.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && c.Ctx.Err() == nil {
+		c.Log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
 	}
 }
 
 // reviewDiverged compares diverged partitions again when other replicas can answer than
 // last time. An operator who has replaced one need not wait a round to see the effect.
-func (c *replicaVerifier) reviewDiverged(ctx context.Context, l *leadership) {
+func (c *replicaVerifier) reviewDiverged(ctx context.Context, l *group.Leadership) {
 	voters, reason := c.comparable()
-	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != c.self && !c.member.seemsAlive(MemberID(id.Member)) })
+	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != c.Self && !c.member.seemsAlive(MemberID(id.Member)) })
 	for _, p := range c.differing() {
 		switch {
 		case c.singleVoter():

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -11,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -63,13 +64,13 @@ type checkedReplica struct {
 // leader compares the results. Replicas that differ from a majority are quarantined and replaced.
 // Without a majority the divergence is only reported; see digest_diverged.go.
 type replicaVerifier struct {
-	*raftGroup
+	*group.Group
 	member      verifierMember
 	every       time.Duration   // NodeConfig.VerifyEvery
 	singleVoter func() bool     // see groupReplica.singleVoter
 	quarantine  func(why error) // see groupReplica.quarantine
 
-	digests digestWorker
+	digests group.DigestWorker
 	slot    chan struct{} // a semaphore: one comparison at a time
 	changed wake.Notifier // this replica is quarantined, or replicas differ
 
@@ -89,17 +90,17 @@ type verifierMember interface {
 }
 
 func (c *replicaVerifier) init() {
-	c.digests.init()
+	c.digests.Init()
 	c.slot = make(chan struct{}, 1)
 	c.differs, c.answered = map[space.PartitionID]bool{}, map[space.PartitionID][]replica.ServerID{}
 }
 
 // note records which voters answered the comparison of a partition.
-func (c *replicaVerifier) note(p space.PartitionID, digests []voterDigest) {
+func (c *replicaVerifier) note(p space.PartitionID, digests []group.VoterDigest) {
 	var answered []replica.ServerID
 	for _, o := range digests {
-		if o.known {
-			answered = append(answered, o.voter)
+		if o.Known {
+			answered = append(answered, o.Voter)
 		}
 	}
 	c.mu.Lock()
@@ -156,24 +157,24 @@ func (c *replicaVerifier) verifyAll() {
 	last, rested := -1, time.Now()
 	for {
 		changed := c.changed.Changed()
-		pause := c.every / time.Duration(max(len(c.fsm.all()), 1))
+		pause := c.every / time.Duration(max(len(c.FSM.All()), 1))
 		wait := pause - time.Since(rested)
 		switch {
-		case c.quarantined.Load(), len(c.differing()) > 0:
+		case c.Quarantined.Load(), len(c.differing()) > 0:
 			wait = mendAgain
 		case c.every < 0:
 			wait = time.Hour
 		}
-		c.member.sleep(wait, changed, c.ctx.Done())
-		if c.ctx.Err() != nil {
+		c.member.sleep(wait, changed, c.Ctx.Done())
+		if c.Ctx.Err() != nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(c.ctx, verifyTime)
-		l, due := c.serving(), c.every > 0 && time.Since(rested) >= pause
+		ctx, cancel := context.WithTimeout(c.Ctx, verifyTime)
+		l, due := c.Leadership(), c.every > 0 && time.Since(rested) >= pause
 		switch {
-		case c.quarantined.Load():
-			if err := c.replaceReplica(ctx, c.self); err != nil && c.ctx.Err() == nil {
-				c.log.Warn("this replica must not be used and is not replaced yet", "err", err)
+		case c.Quarantined.Load():
+			if err := c.replaceReplica(ctx, c.Self); err != nil && c.Ctx.Err() == nil {
+				c.Log.Warn("this replica must not be used and is not replaced yet", "err", err)
 			}
 		case l != nil && due:
 			last = c.verifyNext(ctx, l, last)
@@ -188,20 +189,20 @@ func (c *replicaVerifier) verifyAll() {
 }
 
 // verifyNext verifies the next partition after last, wrapping around, and returns its number.
-func (c *replicaVerifier) verifyNext(ctx context.Context, l *leadership, last int) int {
-	ps := sortedPartitions(c.fsm.all())
+func (c *replicaVerifier) verifyNext(ctx context.Context, l *group.Leadership, last int) int {
+	ps := group.SortedPartitions(c.FSM.All())
 	if len(ps) == 0 {
 		return last
 	}
-	next := ps[max(0, slices.IndexFunc(ps, func(p *hostedPartition) bool { return int(p.ID()) > last }))].ID()
+	next := ps[max(0, slices.IndexFunc(ps, func(p *group.Hosted) bool { return int(p.ID()) > last }))].ID()
 	c.verify(ctx, l, next)
 	return int(next)
 }
 
 // verify compares the replicas of one partition, expels those that differ from a majority, and
 // returns the result.
-func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.PartitionID) checkView {
-	v := checkView{Partition: p, Group: c.id, Result: notCompared}
+func (c *replicaVerifier) verify(ctx context.Context, l *group.Leadership, p space.PartitionID) checkView {
+	v := checkView{Partition: p, Group: c.ID, Result: notCompared}
 	select {
 	case c.slot <- struct{}{}:
 		defer func() { <-c.slot }()
@@ -215,27 +216,27 @@ func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.Par
 		return v
 	}
 	mark := rand.Uint64() | 1
-	if err := c.proposeSystem(ctx, l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+	if err := l.ProposeSystem(ctx, []group.SystemCommand{{Partition: p, Command: space.DigestCommand(mark)}}); err != nil {
 		v.Reason = err.Error()
 		return v
 	}
 	digests, seq := c.collectDigests(ctx, voters, p, mark)
 	v.Seq = seq
-	found := judge(digests)
-	before, complete := slices.Contains(c.differing(), p), found.compared == len(voters)
+	found := group.Judge(digests)
+	before, complete := slices.Contains(c.differing(), p), found.Compared == len(voters)
 	for _, o := range digests {
-		r := checkedReplica{Member: MemberID(o.voter.Member), Odd: slices.Contains(found.odd, o.voter)}
-		if o.known {
-			r.State = hex.EncodeToString(o.state[:])
+		r := checkedReplica{Member: MemberID(o.Voter.Member), Odd: slices.Contains(found.Odd, o.Voter)}
+		if o.Known {
+			r.State = hex.EncodeToString(o.State[:])
 		}
 		v.Replicas = append(v.Replicas, r)
 	}
 	switch {
-	case len(found.odd) > 0:
+	case len(found.Odd) > 0:
 		v.Result = replicaMended
-	case found.torn:
+	case found.Torn:
 		v.Result = replicasDiffer
-	case found.compared < 2:
+	case found.Compared < 2:
 		v.Reason = "no other replica has answered"
 	case before && !complete:
 		v.Reason = "the replicas have differed, and not all of them have answered"
@@ -243,15 +244,15 @@ func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.Par
 		v.Result = replicasEqual
 	}
 	c.note(p, digests)
-	if found.torn || complete {
-		c.setVerdict(p, found.torn)
+	if found.Torn || complete {
+		c.setVerdict(p, found.Torn)
 	}
 	switch {
 	case v.Result == replicaMended:
-		c.log.Error("replicas differ: those against which a majority agrees are replaced", "partition", p, "seq", seq, "odd", found.odd, "replicas", v.Replicas)
-		c.expel(ctx, found.odd)
+		c.Log.Error("replicas differ: those against which a majority agrees are replaced", "partition", p, "seq", seq, "odd", found.Odd, "replicas", v.Replicas)
+		c.expel(ctx, found.Odd)
 	case v.Result == replicasDiffer && !before:
-		c.log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
+		c.Log.Error("replicas differ, and no majority says which is right: the leader serves on; start a member that is wrong with an empty data directory, and it takes the leader's state",
 			"partition", p, "seq", seq, "replicas", v.Replicas)
 		c.changed.Notify()
 	}
@@ -261,11 +262,11 @@ func (c *replicaVerifier) verify(ctx context.Context, l *leadership, p space.Par
 
 // comparable returns the voters to compare, or the reason why the group cannot be verified now.
 func (c *replicaVerifier) comparable() ([]replica.ServerID, string) {
-	g, ok := c.control.State().Group(c.id)
-	if !ok || !c.approved() {
+	g, ok := c.Control.State().Group(c.ID)
+	if !ok || !c.Approved() {
 		return nil, "the group does not serve yet"
 	}
-	members := c.members()
+	members := c.Members()
 	voters := make([]replica.ServerID, 0, len(g.Replicas))
 	for _, r := range g.Replicas {
 		if id := serverID(g, r); r.Role == Voter && members[id] {
@@ -278,35 +279,31 @@ func (c *replicaVerifier) comparable() ([]replica.ServerID, string) {
 	case len(voters) < 2:
 		return nil, "there is one replica only"
 	}
-	slices.SortFunc(voters, compareServers)
+	slices.SortFunc(voters, group.CompareServers)
 	return voters, ""
-}
-
-func compareServers(a, b replica.ServerID) int {
-	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Incarnation, b.Incarnation))
 }
 
 // collectDigests asks every voter for its digest at a mark. It also returns this replica's Seq at
 // that mark.
-func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]voterDigest, space.Seq) {
-	digests := make([]voterDigest, len(voters))
+func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.ServerID, p space.PartitionID, mark uint64) ([]group.VoterDigest, space.Seq) {
+	digests := make([]group.VoterDigest, len(voters))
 	var seq space.Seq
 	var wg sync.WaitGroup
 	for i, id := range voters {
-		digests[i].voter = id
+		digests[i].Voter = id
 		wg.Go(func() {
-			if id == c.self {
-				d, known := c.digests.wait(ctx, p, mark)
-				digests[i].known, digests[i].state, seq = known, d.State, d.Seq
+			if id == c.Self {
+				d, known := c.digests.Wait(ctx, p, mark)
+				digests[i].Known, digests[i].State, seq = known, d.State, d.Seq
 				return
 			}
-			q := digestRequest{group: c.id, incarnation: id.Incarnation, partition: p, mark: mark}
+			q := digestRequest{group: c.ID, incarnation: id.Incarnation, partition: p, mark: mark}
 			b, err := c.member.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
 			if err == nil {
-				digests[i].state, digests[i].known, err = decodeDigest(b)
+				digests[i].State, digests[i].Known, err = decodeDigest(b)
 			}
-			if err != nil && c.ctx.Err() == nil {
-				c.log.Debug("a replica does not tell its digest", "replica", id.String(), "err", err)
+			if err != nil && c.Ctx.Err() == nil {
+				c.Log.Debug("a replica does not tell its digest", "replica", id.String(), "err", err)
 			}
 		})
 	}
@@ -318,20 +315,20 @@ func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.S
 // of them, it hands over leadership; verifyAll then requests its replacement.
 func (c *replicaVerifier) expel(ctx context.Context, odd []replica.ServerID) {
 	for _, id := range odd {
-		if id == c.self {
+		if id == c.Self {
 			continue
 		}
-		q := digestRequest{group: c.id, incarnation: id.Incarnation}
+		q := digestRequest{group: c.ID, incarnation: id.Incarnation}
 		if _, err := c.member.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
-			c.log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
+			c.Log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
 		}
 		if err := c.replaceReplica(ctx, id); err != nil {
-			c.log.Warn("a replica that differs is not replaced yet", "replica", id.String(), "err", err)
+			c.Log.Warn("a replica that differs is not replaced yet", "replica", id.String(), "err", err)
 		}
 	}
-	if slices.Contains(odd, c.self) {
+	if slices.Contains(odd, c.Self) {
 		c.quarantine(errDiffers)
-		c.handOver(ctx)
+		c.HandOver(ctx)
 	}
 }
 
@@ -340,14 +337,14 @@ var errDiffers = errors.New("its state differs from that of a majority")
 
 // quarantine immediately stops all use of this replica's state.
 func (h *groupReplica) quarantine(why error) {
-	if h.quarantined.Swap(true) {
+	if h.Quarantined.Swap(true) {
 		return
 	}
 	h.lead.Store(nil)
 	h.callers.release()
 	h.hub.close()
-	if h.ctx.Err() == nil { // a replica that is closed while it loads is not being replaced
-		h.log.Error("this replica is not used any more, and another one takes its place", "err", why)
+	if h.Ctx.Err() == nil { // a replica that is closed while it loads is not being replaced
+		h.Log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
 	h.verifier.changed.Notify()
 	h.n.roles.Notify()
@@ -357,7 +354,7 @@ func (h *groupReplica) quarantine(why error) {
 // replaceReplica asks the control group to replace a quarantined or stale replica with a new one on
 // the same member. It does nothing if that has already happened.
 func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerID) error {
-	g, ok := c.control.State().Group(c.id)
+	g, ok := c.Control.State().Group(c.ID)
 	if !ok {
 		return nil
 	}
@@ -371,7 +368,7 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 		if err != nil {
 			return fmt.Errorf("mend replica %v of group %d: %w", id, g.ID, err)
 		}
-		c.log.Warn("rebuilding a replica", "replica", id.String())
+		c.Log.Warn("rebuilding a replica", "replica", id.String())
 	}
 	return nil
 }
@@ -379,12 +376,24 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 // markStoresSuspect marks the group's partitions as suspect in this member's store if this replica is
 // a fresh replacement. Its predecessor may have written wrong changes to the store.
 func (h *groupReplica) markStoresSuspect(g *Group) error {
-	empty, err := h.group.Empty()
+	empty, err := h.Raft.Empty()
 	if err != nil || !empty || g.MendedTimes(h.n.name) == 0 {
 		return err
 	}
-	for _, p := range h.n.control.State().PartitionsOf(h.id) {
+	for _, p := range h.n.control.State().PartitionsOf(h.ID) {
 		h.suspectStores.Store(p, struct{}{})
 	}
 	return nil
+}
+
+// marked handles a digest mark. It skips digests that will not be requested: those of a learner, and
+// those of a follower during a move, where only the leaders of the two groups compare.
+func (c *replicaVerifier) marked(p *space.Partition) {
+	mv, moving := control.ScaleOf(c.Control.State()).MoveOf(c.ID)
+	moving = moving && !mv.Decided && mv.Partition == p.ID()
+	if c.Leadership() == nil && (moving || c.Opened.Load() && !c.Members()[c.Self]) {
+		c.digests.Skip(p)
+		return
+	}
+	c.digests.Cut(p)
 }

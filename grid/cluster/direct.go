@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
@@ -43,14 +44,14 @@ type directAccess struct {
 type directState struct {
 	term    uint64
 	started time.Time
-	of      *map[space.PartitionID]*hostedPartition // the state machine's partitions when this was built
-	parts   []directPartition                       // indexed by partition
+	of      *map[space.PartitionID]*group.Hosted // the state machine's partitions when this was built
+	parts   []directPartition                    // indexed by partition
 }
 
 // directPartition is a partition shared by concurrent fast-path callers. Writers hold lock, which
 // is padded to a cache line to avoid false sharing.
 type directPartition struct {
-	*hostedPartition
+	*group.Hosted
 	base space.Time
 	lock *paddedMutex
 }
@@ -62,12 +63,12 @@ type paddedMutex struct {
 
 // directState returns what Direct needs of a leadership.
 func (h *groupReplica) directState(l *leadership) *directState {
-	a := &directState{term: l.term, started: l.started, of: l.partitions}
+	a := &directState{term: l.Term, started: l.Started, of: l.partitions}
 	for id, p := range *a.of {
 		for len(a.parts) <= int(id) {
 			a.parts = append(a.parts, directPartition{})
 		}
-		a.parts[id] = directPartition{hostedPartition: p, base: l.at(id, l.started), lock: new(paddedMutex)}
+		a.parts[id] = directPartition{Hosted: p, base: l.At(id, l.Started), lock: new(paddedMutex)}
 	}
 	return a
 }
@@ -93,18 +94,18 @@ func (d *directAccess) enter(g GroupID) bool {
 		return false
 	}
 	// A store on this member is fed from the log.
-	writes := !h.durableLog && h.n.cfg.Store == nil && h.group.Enter()
+	writes := !h.durableLog && h.n.cfg.Store == nil && h.Raft.Enter()
 	if !writes && !h.singleVoter() {
 		return false
 	}
-	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && !h.restrictsWrites() && h.group.EnterLogging(d.ctx)
+	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && !h.restrictsWrites() && h.Raft.EnterLogging(d.ctx)
 	writes = writes || d.logs
 	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
-	moves := solo.of != h.fsm.partitions.Load() || h.fsm.moves.tap.Load() != nil
+	moves := solo.of != h.FSM.PartitionSet() || h.FSM.Tapped()
 	if moves || h.serving() != l || !h.n.allowsDirect() || writes && (h.restrictsWrites() || h.hotKeys.Urgent()) {
 		if writes {
-			h.group.Leave()
+			h.Raft.Leave()
 		}
 		return false
 	}
@@ -119,7 +120,7 @@ func (h *groupReplica) restrictsWrites() bool {
 
 // singleVoter reports whether the control state gives the group exactly one replica.
 func (h *groupReplica) singleVoter() bool {
-	g, ok := h.n.control.State().Group(h.id)
+	g, ok := h.n.control.State().Group(h.ID)
 	return ok && len(g.Replicas) == 1
 }
 
@@ -128,7 +129,7 @@ func (h *groupReplica) singleVoter() bool {
 // was current at some point since. Raft is consulted on the first read only, which saves the cost
 // for a batch of writes.
 func (d *directAccess) readsAlone() bool {
-	d.alone = d.alone || d.held.group.LeadsAlone(d.solo.term)
+	d.alone = d.alone || d.held.Raft.LeadsAlone(d.solo.term)
 	return d.alone
 }
 
@@ -138,7 +139,7 @@ func (d *directAccess) leave() {
 		return
 	}
 	if d.held = nil; d.writes {
-		h.group.Leave()
+		h.Raft.Leave()
 	}
 	if len(d.touched) > 0 {
 		h.applied(d.touched)
@@ -154,13 +155,13 @@ func (d *directAccess) part(p space.PartitionID) *directPartition {
 	if int(p) >= len(d.table) {
 		return nil
 	}
-	if g := d.table[p]; d.held == nil || d.held.id != g || d.left == 0 {
+	if g := d.table[p]; d.held == nil || d.held.ID != g || d.left == 0 {
 		if d.leave(); !d.enter(g) {
 			return nil
 		}
 	}
 	d.left--
-	if int(p) >= len(d.solo.parts) || d.solo.parts[p].hostedPartition == nil {
+	if int(p) >= len(d.solo.parts) || d.solo.parts[p].Hosted == nil {
 		return nil
 	}
 	return &d.solo.parts[p]
@@ -169,7 +170,7 @@ func (d *directAccess) part(p space.PartitionID) *directPartition {
 func (d *directAccess) Writes() bool { return d.writes }
 
 func (d *directAccess) Expect(p space.PartitionID, id space.ID, key []byte, writes bool) {
-	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].hostedPartition != nil {
+	if (d.writes || !writes) && int(p) < len(d.solo.parts) && d.solo.parts[p].Hosted != nil {
 		if writes {
 			prefetch.Write(d.solo.parts[p].lock, 1)
 		}
@@ -184,32 +185,32 @@ func (d *directAccess) Get(get *Get, found *Found) bool {
 	if p == nil || !d.readsAlone() || get.Settled || (!d.writes || d.logs) && p.Archives() { // the regular path tracks accesses for eviction
 		return false
 	}
-	if p.mayBePrepared(get.Key) && !get.Observe {
+	if p.MayBePrepared(get.Key) && !get.Observe {
 		return false
 	}
 	d.node.monitor.Usage.Read(get.Space, get.Key)
 	if get.Observe {
 		before := p.Observe(get.Key)
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
-		p.observe(before, get, found, d.solo.started.Add(d.since))
+		completeObservation(p.Hosted, before, get, found, d.solo.started.Add(d.since))
 	} else {
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
 	}
-	if get.Query != nil && !p.answerAtOnce(get, found) {
+	if get.Query != nil && !answerAtOnce(p.Hosted, get, found) {
 		return false
 	}
-	if !p.logged(found) {
+	if !p.Logged(found) {
 		if d.ctx == nil {
 			return false
 		}
-		d.expect(d.held.group.Unlogged())
+		d.expect(d.held.Raft.Unlogged())
 	}
 	switch found.Code {
 	case space.OK:
-		d.node.evictor.noteRead(d.held.id, get, found)
+		d.node.evictor.noteRead(d.held.ID, get, found)
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
-		return belongs(d.node.control.State(), p.hostedPartition, get)
+		return belongs(d.node.control.State(), p.Hosted, get)
 	default:
 		return false
 	}
@@ -220,9 +221,9 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	if p == nil || !d.writes {
 		return false
 	}
-	state, ordered := d.node.control.State(), d.node.order.spaces()
+	state, ordered := d.node.control.State(), d.node.order.Spaces()
 	for i := range ops {
-		if ordered.has(ops[i].Space) {
+		if ordered.Has(ops[i].Space) {
 			return false // only the regular path gives it a commit stamp
 		}
 		if state.PartitionOf(ops[i].Space, ops[i].Key) != id {
@@ -236,7 +237,7 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 		return false // the regular path waits for the eviction
 	}
 	d.node.monitor.Usage.Ops(ops, false)
-	d.node.evictor.noteOps(d.held.id, ops)
+	d.node.evictor.noteOps(d.held.ID, ops)
 	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {
@@ -266,7 +267,7 @@ func (d *directAccess) release(id space.PartitionID, p *directPartition) {
 		return
 	}
 	if grants := p.Granted(); len(grants) > 0 {
-		d.held.fsm.granted(id, grants)
+		d.held.FSM.Granted(id, grants)
 	}
 	p.lock.Unlock()
 	d.touched = append(d.touched, id)

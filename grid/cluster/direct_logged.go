@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -44,13 +46,13 @@ func (n *localNode) likelyDirect(o *space.Op) bool {
 func (d *directAccess) doLogged(p *directPartition, ops []space.Op, results []space.Result) bool {
 	now := p.base.Add(d.since)
 	done := p.DirectLogged(&d.scratch, now, ops, results, func(command []byte) bool {
-		d.command = appendCommand(d.command[:0], p.ID(), now, command)
-		receipt := d.held.group.Log(d.command)
+		d.command = group.AppendCommand(d.command[:0], p.ID(), now, command)
+		receipt := d.held.Raft.Log(d.command)
 		if receipt == nil {
 			return false
 		}
 		d.expect(receipt)
-		p.runAhead()
+		p.RunAhead()
 		return true
 	})
 	if done {
@@ -69,7 +71,7 @@ func (d *directAccess) expect(r *replica.Receipt) {
 func (d *directAccess) Logged(ctx context.Context) (read, write error) {
 	for _, r := range d.receipts {
 		if err := d.await(ctx, r); err != nil {
-			return unloggedRead(err), rpc.Indeterminate(err)
+			return group.UnloggedRead(err), rpc.Indeterminate(err)
 		}
 	}
 	d.Forget()
@@ -104,4 +106,61 @@ func (d *directAccess) await(ctx context.Context, r *replica.Receipt) error {
 	case <-ctx.Done():
 		return fmt.Errorf("the disk has not finished a write: %w", context.Cause(ctx))
 	}
+}
+
+// tail implements replica.GroupConfig.OnTail.
+func (h *groupReplica) tail() (logged func()) {
+	var (
+		ahead []*group.Hosted
+		lasts []space.Seq
+	)
+	for _, p := range h.FSM.All() {
+		if p.Unlogged.Load() != 0 {
+			ahead, lasts = append(ahead, p), append(lasts, p.Changelog().Last())
+		}
+	}
+	grants := h.deferred.take()
+	return func() {
+		touched := make([]space.PartitionID, len(ahead))
+		for i, p := range ahead {
+			first := lasts[i] + 1
+			if p.Changelog().Last() == lasts[i] {
+				first = 0
+			}
+			p.Unlogged.Store(uint64(first))
+			touched[i] = p.ID()
+		}
+		for _, g := range grants {
+			h.FSM.Granted(g.partition, g.grants)
+		}
+		h.applied(touched)
+	}
+}
+
+// deferredGrants holds replies to blocked commands until the changes that satisfied them are
+// logged.
+type deferredGrants struct {
+	mu  sync.Mutex
+	all []partitionGrants
+}
+
+type partitionGrants struct {
+	partition space.PartitionID
+	grants    []space.Grant
+}
+
+func (d *deferredGrants) add(p space.PartitionID, grants []space.Grant) {
+	if len(grants) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.all = append(d.all, partitionGrants{p, slices.Clone(grants)})
+}
+
+func (d *deferredGrants) take() (all []partitionGrants) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all, d.all = d.all, nil
+	return all
 }

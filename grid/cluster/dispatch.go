@@ -88,7 +88,7 @@ func (m *memberDispatch) Due() map[string]int {
 		}
 		for i := range s.Spaces {
 			if def := &s.Spaces[i]; def.MaxAttempts > 0 {
-				for _, p := range h.fsm.all() {
+				for _, p := range h.FSM.All() {
 					due[def.Name] += p.Count(def.ID)
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/eviction"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -60,7 +61,7 @@ func (e *evictor) init(n *localNode) {
 // ctx ends, and at once if nothing can be deleted.
 func (e *evictor) admit(ctx context.Context, h *groupReplica, home space.PartitionID, c *space.Command, until time.Time) error {
 	for _, id := range e.crowded(c.Ops) {
-		if growth.Of(c.Ops) < growth.Adds || !h.grows(home, c, id) {
+		if growth.Of(c.Ops) < growth.Adds || !grows(&h.Group, home, c, id) {
 			continue
 		}
 		if err := e.awaitRoom(ctx, id, until); err != nil {
@@ -209,8 +210,8 @@ func (e *evictor) sample(ctx context.Context, h *groupReplica, pool *memoryPool,
 	var found []space.Candidate
 	var stale error
 	first := len(samples)
-	err := h.group.Inspect(ctx, func() {
-		for _, p := range sortedPartitions(h.fsm.all()) {
+	err := h.Raft.Inspect(ctx, func() {
+		for _, p := range group.SortedPartitions(h.FSM.All()) {
 			for _, def := range pool.spaces {
 				_, entries := p.Charge(def.ID)
 				if entries == 0 {
@@ -250,16 +251,16 @@ func (e *evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
 	var applied atomic.Bool
 	var wg sync.WaitGroup
 	for h := range e.n.replicas() {
-		var commands []systemCommand
+		var commands []group.SystemCommand
 		for at, entries := range byPlace {
-			if h.fsm.partition(at.partition) != nil {
-				commands = append(commands, systemCommand{at.partition, space.EvictCommand(at.space, entries)})
+			if h.FSM.Partition(at.partition) != nil {
+				commands = append(commands, group.SystemCommand{Partition: at.partition, Command: space.EvictCommand(at.space, entries)})
 			}
 		}
 		if l := h.serving(); l != nil && len(commands) > 0 {
 			wg.Go(func() {
-				if err := h.proposeSystem(ctx, l, commands); err != nil {
-					h.log.Debug("an eviction is put off", "err", err)
+				if err := l.ProposeSystem(ctx, commands); err != nil {
+					h.Log.Debug("an eviction is put off", "err", err)
 					return
 				}
 				applied.Store(true)
@@ -275,7 +276,7 @@ func (e *evictor) evictedCounts(id space.ID) (inSpace, total uint64) {
 	e.counting.Lock()
 	defer e.counting.Unlock()
 	for h := range e.n.replicas() {
-		for _, p := range h.fsm.all() {
+		for _, p := range h.FSM.All() {
 			if n := p.TakeEvicted(id); n > 0 {
 				e.evicted[id] += n
 				e.evictedTotal += n

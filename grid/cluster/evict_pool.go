@@ -117,7 +117,7 @@ func (e *evictor) measure(pool *memoryPool) (use poolUse) {
 // charge sums space.Partition.Charge over this member's partitions, and counts those.
 func (e *evictor) charge(id space.ID) (bytes int64, entries, partitions int) {
 	for h := range e.n.replicas() {
-		for _, p := range h.fsm.all() {
+		for _, p := range h.FSM.All() {
 			b, n := p.Charge(id)
 			bytes, entries, partitions = bytes+b, entries+n, partitions+1
 		}

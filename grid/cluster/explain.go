@@ -14,11 +14,11 @@ func (n *localNode) Explain(ctx context.Context, g GroupID, q Match) (Explained,
 	}
 	l := h.serving()
 	if l == nil {
-		return Explained{}, h.notLeader()
+		return Explained{}, h.NotLeader()
 	}
 	var all Explained
 	for _, id := range q.Partitions {
-		p := h.fsm.partition(id)
+		p := h.FSM.Partition(id)
 		if p == nil {
 			return Explained{}, &NotLeaderError{Group: g}
 		}
@@ -27,8 +27,8 @@ func (n *localNode) Explain(ctx context.Context, g GroupID, q Match) (Explained,
 		}
 		var one Explained
 		gone := false
-		err := h.group.Inspect(ctx, func() {
-			p := h.fsm.partition(id)
+		err := h.Raft.Inspect(ctx, func() {
+			p := h.FSM.Partition(id)
 			if p == nil {
 				gone = true
 				return
@@ -41,7 +41,7 @@ func (n *localNode) Explain(ctx context.Context, g GroupID, q Match) (Explained,
 			}
 		})
 		if err != nil {
-			return Explained{}, h.closing(err)
+			return Explained{}, h.Closing(err)
 		}
 		if gone {
 			return Explained{}, &NotLeaderError{Group: g}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -15,7 +16,7 @@ type feederSelector struct {
 	end   func(space.PartitionID)
 
 	mu     sync.Mutex
-	offers map[*groupReplica]map[space.PartitionID]*hostedPartition
+	offers map[*groupReplica]map[space.PartitionID]*group.Hosted
 	by     map[space.PartitionID]*groupReplica
 	// barred is a partition that is being deleted from the store, and must not be fed until that is
 	// done.
@@ -25,11 +26,11 @@ type feederSelector struct {
 // offer replaces the set of partitions that a replica can feed. has is called under the lock, so
 // the last caller reports the newest set; a nil has offers nothing. If anew is true, the replica's
 // current feeds are restarted.
-func (f *feederSelector) offer(h *groupReplica, anew bool, has func() map[space.PartitionID]*hostedPartition) {
+func (f *feederSelector) offer(h *groupReplica, anew bool, has func() map[space.PartitionID]*group.Hosted) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.offers == nil {
-		f.offers, f.by = map[*groupReplica]map[space.PartitionID]*hostedPartition{}, map[space.PartitionID]*groupReplica{}
+		f.offers, f.by = map[*groupReplica]map[space.PartitionID]*group.Hosted{}, map[space.PartitionID]*groupReplica{}
 	}
 	before := f.offers[h]
 	if delete(f.offers, h); has != nil {
@@ -49,7 +50,7 @@ func (f *feederSelector) chooseLocked(id space.PartitionID, anew bool) {
 	}
 	var best *groupReplica
 	for h, has := range f.offers {
-		if p := has[id]; p != nil && (best == nil || p.epochInfo.Load().epoch > f.offers[best][id].epochInfo.Load().epoch) {
+		if p := has[id]; p != nil && (best == nil || p.EpochInfo().Epoch > f.offers[best][id].EpochInfo().Epoch) {
 			best = h
 		}
 	}
@@ -93,7 +94,7 @@ func (f *memberFeeds) init(store Store, sinks Sinks) {
 	f.store.end = func(p space.PartitionID) { store.Detach(p) }
 	f.store.begin = func(h *groupReplica, p space.PartitionID) {
 		if err := store.Attach(p, &storeSource{h: h, id: p}); err != nil {
-			h.log.Error("the store does not take a partition", "partition", p, "err", err)
+			h.Log.Error("the store does not take a partition", "partition", p, "err", err)
 		}
 	}
 	f.sinks.end = func(p space.PartitionID) { sinks.Unlead(p) }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
@@ -281,7 +282,7 @@ func (s *followStream) mark(silence time.Duration) error {
 func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead bool, err error) {
 	for {
 		p := pl.h.current(pl.id)
-		if p == nil || pl.h.ctx.Err() != nil {
+		if p == nil || pl.h.Ctx.Err() != nil {
 			return false, errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
 		}
 		if !pl.begun {
@@ -296,7 +297,7 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 			}
 			continue
 		}
-		s.buf, err = p.readLogged(s.buf[:0], pl.at.Seq, followBytes)
+		s.buf, err = p.ReadLogged(s.buf[:0], pl.at.Seq, followBytes)
 		switch {
 		case errors.Is(err, space.ErrTrimmed):
 			if err := s.reset(pl, "trimmed"); err != nil {
@@ -310,7 +311,7 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 		case len(s.buf) == 0:
 			return false, s.reportMissedDrop(pl, p)
 		}
-		read := p.epochInfo.Load().sameZero(s.buf) // an item has one time of day
+		read := p.EpochInfo().SameZero(s.buf) // an item has one time of day
 		pl.at.Seq = read[len(read)-1].Seq
 		wanted, concerned := s.pick(pl, read)
 		clear(s.buf)
@@ -337,11 +338,11 @@ func (s *followStream) pick(pl *followCursor, changes []space.Change) (wanted []
 }
 
 // changes sends a possibly empty list of changes, and the position after them.
-func (s *followStream) changes(pl *followCursor, changes []space.Change, p *hostedPartition) error {
+func (s *followStream) changes(pl *followCursor, changes []space.Change, p *group.Hosted) error {
 	pl.told, pl.since = pl.at.Seq, time.Now()
 	it := FollowItem{Kind: FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
 	if n := len(changes); n > 0 {
-		if wall := p.epochInfo.Load().zeroAt(changes[n-1].Seq); wall != 0 {
+		if wall := p.EpochInfo().ZeroAt(changes[n-1].Seq); wall != 0 {
 			it.Wall = wall + int64(changes[n-1].At)
 		}
 	}
@@ -356,7 +357,7 @@ func (s *followStream) reset(pl *followCursor, reason string) error {
 
 // begin sends a snapshot if the subscriber needs one, and then the position from which changes
 // follow.
-func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPartition) error {
+func (s *followStream) begin(ctx context.Context, pl *followCursor, p *group.Hosted) error {
 	switch {
 	case !pl.at.History.IsZero():
 		if pl.at.History != p.History() {
@@ -366,7 +367,7 @@ func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPar
 			return nil
 		}
 	case pl.now:
-		pl.at = space.Position{History: p.History(), Seq: p.lastLogged()}
+		pl.at = space.Position{History: p.History(), Seq: p.LastLogged()}
 	default:
 		if err := s.snapshot(ctx, pl); err != nil {
 			return err
@@ -379,10 +380,10 @@ func (s *followStream) begin(ctx context.Context, pl *followCursor, p *hostedPar
 // snapshot sends a point-in-time snapshot of a partition's entries, and moves the cursor to that
 // point. Writes to the partition continue meanwhile.
 func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
-	var p *hostedPartition
+	var p *group.Hosted
 	var img *space.Image
 	var wanted, archived []space.ID
-	err := pl.h.cut(ctx, func() {
+	err := pl.h.Cut(ctx, func() {
 		if p = pl.h.current(pl.id); p == nil {
 			return
 		}

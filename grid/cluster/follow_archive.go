@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -13,13 +14,13 @@ import (
 // The store keeps changing, so two kinds of its entries are skipped: those that img has, and those
 // with a version above its seq. The latter changed after the snapshot, and the subscriber gets that
 // change, with the whole value, afterwards.
-func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p *hostedPartition, img *space.Image, id space.ID) error {
+func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p *group.Hosted, img *space.Image, id space.ID) error {
 	inImage := map[string]struct{}{}
 	img.Scan(id, func(e space.Entry) bool {
 		inImage[string(e.Key)] = struct{}{}
 		return true
 	})
-	q := Browse{Space: id, Partition: pl.id, Since: p.storeSeq(img.Seq()), Limit: rpc.MaxMatched}
+	q := Browse{Space: id, Partition: pl.id, Since: p.StoreSeq(img.Seq()), Limit: rpc.MaxMatched}
 	for more := true; more; more = len(q.Behind) > 0 {
 		page, err := pl.h.archiver.browse(ctx, p, &q)
 		if err != nil {

@@ -32,7 +32,7 @@ func (n *localNode) catchUpAll(ctx context.Context, replicas iter.Seq[*groupRepl
 func (n *localNode) catchUp(ctx context.Context, h *groupReplica) {
 	for h.serving() == nil {
 		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
-			_ = h.group.WaitApplied(ctx, index) // after a timeout, the rest arrives as changes
+			_ = h.Raft.WaitApplied(ctx, index) // after a timeout, the rest arrives as changes
 			return
 		}
 		if !backoff.Pause(ctx, followAgain) {
@@ -44,7 +44,7 @@ func (n *localNode) catchUp(ctx context.Context, h *groupReplica) {
 // leaderApplied asks a group's leader for its applied index. It uses the status, in which members
 // of every release report it.
 func (n *localNode) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
-	name := MemberID(h.group.Status().Leader.Member)
+	name := MemberID(h.Raft.Status().Leader.Member)
 	if name == "" {
 		return 0, false
 	}
@@ -57,7 +57,7 @@ func (n *localNode) leaderApplied(ctx context.Context, h *groupReplica) (index u
 		return 0, false
 	}
 	for _, g := range status.Groups {
-		if g.Group == h.id {
+		if g.Group == h.ID {
 			return g.Applied, g.Serving
 		}
 	}

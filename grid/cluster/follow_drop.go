@@ -1,6 +1,9 @@
 package cluster
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
 
 // spaceDropped reports whether the stream follows one space and the cluster has dropped it.
 // Space ids are assigned in order and never reused.
@@ -16,7 +19,7 @@ func (s *followStream) spaceDropped() bool {
 // reportMissedDrop sends a synthetic Dropped change to a subscriber of one space that has read a
 // partition to its end and will never see the real one: it started after the drop, was reset past
 // it, or the partition never had the space. The change reuses the subscriber's current seq.
-func (s *followStream) reportMissedDrop(pl *followCursor, p *hostedPartition) error {
+func (s *followStream) reportMissedDrop(pl *followCursor, p *group.Hosted) error {
 	if s.space == 0 || pl.dropped || p.Has(s.space) || !s.spaceDropped() {
 		return nil
 	}

@@ -44,8 +44,8 @@ func (f *viewFilter) markAfter() time.Duration {
 // checkLeader ends the stream of a replica that has lost its leader, so that the view tries another.
 func (s *followStream) checkLeader() error {
 	for _, pl := range s.at {
-		if _, _, known := pl.h.group.Leader(); !known {
-			return pl.h.notLeader()
+		if _, _, known := pl.h.Raft.Leader(); !known {
+			return pl.h.NotLeader()
 		}
 	}
 	return nil

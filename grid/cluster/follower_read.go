@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -29,7 +30,7 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Look
 			return lookups
 		}
 		if !slices.Contains(replicas, h) {
-			replicas, groups = append(replicas, h), append(groups, h.group)
+			replicas, groups = append(replicas, h), append(groups, h.Raft)
 		}
 	}
 	clocks := append(make([][]byte, 0, usualReadGroups), make([][]byte, len(groups))...)
@@ -37,12 +38,12 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Look
 		return lookups
 	}
 	replicaFor := func(l *Lookup) int {
-		return slices.IndexFunc(replicas, func(h *groupReplica) bool { return h.id == state.Table[l.Partition] })
+		return slices.IndexFunc(replicas, func(h *groupReplica) bool { return h.ID == state.Table[l.Partition] })
 	}
-	if len(lookups) >= aheadLeast {
+	if len(lookups) >= group.PrefetchLeast {
 		var ahead space.Lookahead
-		for _, l := range lookups[:min(len(lookups), aheadOps)] {
-			if p := replicas[replicaFor(l)].fsm.partition(l.Partition); p != nil {
+		for _, l := range lookups[:min(len(lookups), group.PrefetchOps)] {
+			if p := replicas[replicaFor(l)].FSM.Partition(l.Partition); p != nil {
 				ahead.Add(p.Partition, l.Space, l.Key, false)
 			}
 		}
@@ -56,7 +57,7 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Look
 		}
 		l.Err = nil
 		n.monitor.Usage.Read(l.Space, l.Key)
-		n.evictor.noteRead(replicas[i].id, &l.Get, &l.Found)
+		n.evictor.noteRead(replicas[i].ID, &l.Get, &l.Found)
 	}
 	return nil
 }
@@ -74,11 +75,11 @@ func (h *groupReplica) readCurrent(get *Get, found *Found, clocks leaderClocks) 
 
 // readReplica is readCurrent with the test of whether a lease may have ended.
 func (h *groupReplica) readReplica(get *Get, found *Found, mayHaveEnded func(deadline space.Time) bool) bool {
-	p := h.fsm.partition(get.Partition)
+	p := h.FSM.Partition(get.Partition)
 	if p == nil || p.Archives() { // the leader tracks accesses for eviction
 		return false
 	}
-	if p.mayBePrepared(get.Key) {
+	if p.MayBePrepared(get.Key) {
 		return false
 	}
 	*found = Found{}
@@ -89,13 +90,13 @@ func (h *groupReplica) readReplica(get *Get, found *Found, mayHaveEnded func(dea
 			return false
 		}
 	case space.CodeNotFound:
-		if !belongs(h.control.State(), p, get) {
+		if !belongs(h.Control.State(), p, get) {
 			return false
 		}
 	default:
 		return false
 	}
-	return p.logged(found) && (get.Query == nil || p.answerAtOnce(get, found)) && !h.quarantined.Load() && !h.fsm.halted.Load()
+	return p.Logged(found) && (get.Query == nil || answerAtOnce(p, get, found)) && !h.Quarantined.Load() && !h.FSM.Halted.Load()
 }
 
 // leaderClocks is the encoded time on each of a leader's partition clocks, which followers cannot
@@ -105,12 +106,12 @@ type leaderClocks []byte
 const clockRecordBytes = 2 + 8
 
 // appendClocks implements replica.GroupConfig.ReadIndexNote with the group's leaderClocks.
-func (h *raftGroup) appendClocks(dst []byte, term uint64) ([]byte, bool) {
+func (h *groupReplica) appendClocks(dst []byte, term uint64) ([]byte, bool) {
 	l := h.serving()
-	if l == nil || l.term != term || h.quarantined.Load() {
+	if l == nil || l.Term != term || h.Quarantined.Load() {
 		return nil, false
 	}
-	bases, elapsed := *l.bases.Load(), time.Since(l.started)
+	bases, elapsed := *l.Bases.Load(), time.Since(l.Started)
 	dst = slices.Grow(dst, len(bases)*clockRecordBytes)
 	for p, base := range bases {
 		dst = binary.LittleEndian.AppendUint16(dst, uint16(p))

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
@@ -21,9 +21,10 @@ import (
 // and the parts that work on it: the hot-key scheduler, the mover, the archiver, the verifier and,
 // while the replica leads, a leaderLoop. Its leader goroutine is in leader.go.
 type groupReplica struct {
-	raftGroup
+	group.Group
 	n        *localNode
-	life     uint64 // of the replica; see control.ReplicaLife
+	lead     atomic.Pointer[leadership] // set while this replica serves as leader
+	life     uint64                     // of the replica; see control.ReplicaLife
 	hub      followHub
 	callers  waiterRegistry
 	deferred deferredGrants
@@ -50,7 +51,7 @@ type groupReplica struct {
 	feeding      struct {                          // what feeds the external sinks; see feedSinks
 		sync.Mutex
 		term uint64 // the term that feeds them; 0 if none does
-		of   *map[space.PartitionID]*hostedPartition
+		of   *map[space.PartitionID]*group.Hosted
 	}
 
 	cancel context.CancelFunc
@@ -61,46 +62,49 @@ type groupReplica struct {
 func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
-		raftGroup: raftGroup{
-			id: id, self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), attempt: g.Bootstrap.Attempt,
-			log: n.log.With("group", uint32(id)), control: n.control, staying: n.staying, deploying: n.seemsDeploying, order: &n.order,
+		Group: group.Group{
+			ID: id, Self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), Attempt: g.Bootstrap.Attempt,
+			Log: n.log.With("group", uint32(id)), Control: n.control, Staying: n.staying, Deploying: n.seemsDeploying, Order: &n.order,
 		},
 		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
 		largeRequests: admission.NewLongWork(maxLargeRequests, largeRequestLease),
 	}
-	h.ctx, h.cancel = context.WithCancel(n.ctx)
+	h.Leadership = h.servingGroup
+	h.Ctx, h.cancel = context.WithCancel(n.ctx)
 	h.hotKeys = newHotKeyScheduler(h)
-	h.archiver = archiver{raftGroup: &h.raftGroup, member: n, name: n.name, hasStore: n.cfg.Store != nil}
+	h.archiver = archiver{Group: &h.Group, member: n, name: n.name, hasStore: n.cfg.Store != nil}
 	rows, _ := n.cfg.Sinks.(rowFinder)
-	h.archiver.misses = missLoader{raftGroup: &h.raftGroup, rows: rows, queues: map[space.ID]*missQueue{}}
-	h.verifier = replicaVerifier{raftGroup: &h.raftGroup, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
+	h.archiver.misses = missLoader{Group: &h.Group, rows: rows, queues: map[space.ID]*missQueue{}}
+	h.verifier = replicaVerifier{Group: &h.Group, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
 	h.verifier.init()
-	h.fsm = newGroupFSM(id, h.applied, h.restored, h.callers.granted)
-	h.fsm.marked, h.fsm.settled, h.fsm.spill = h.verifier.marked, h.attach, n.spillRestored
-	h.mover.h, h.mover.wake, h.fsm.moves.changed = h, make(chan struct{}, 1), h.regrouped
+	h.mover.h, h.mover.wake = h, make(chan struct{}, 1)
 	n.copyThrottle.snapshots[id].begin(0)
 	n.copyThrottle.begun[id].Store(false)
-	h.fsm.end, h.fsm.lacksMemoryFor = n.failStop, n.lacksMemoryFor
-	if n.cfg.Store != nil {
-		h.fsm.store = ownStore{h}
+	hooks := group.Hooks{
+		Applied: h.applied, Granted: h.callers.granted, Restored: h.restored, Marked: h.verifier.marked, Settled: h.attach,
+		Spill: n.spillRestored, LacksMemoryFor: n.lacksMemoryFor, Moved: h.regrouped, Stop: n.failStop,
 	}
+	if n.cfg.Store != nil {
+		hooks.Store = ownStore{h}
+	}
+	h.FSM = group.NewFSM(id, hooks)
 	storage, err := n.groupStorage(id)
 	if err != nil {
 		h.cancel()
 		return nil, err
 	}
 	between, trailing := n.logSizes(h.durableLog)
-	h.group, err = replica.OpenGroup(replica.GroupConfig{
-		ID: uint32(id), Self: h.self, Storage: storage, Transport: n.transport,
-		StateMachine: h.fsm, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.log,
+	h.Raft, err = replica.OpenGroup(replica.GroupConfig{
+		ID: uint32(id), Self: h.Self, Storage: storage, Transport: n.transport,
+		StateMachine: h.FSM, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.Log,
 		Packs:            func() bool { return n.control.State().Level >= space.LevelPacked },
 		ReadIndexNote:    h.appendClocks,
 		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.quarantine,
 		OnCommit:         n.monitor.Commits.Observe,
 		OnBacklog:        n.monitor.Admission.ReportLogDelay,
-		OnUnread:         h.fsm.halt,
+		OnUnread:         h.FSM.Halt,
 		OnTail:           h.tail,
 		OnTailLost:       n.failStop,
 		SnapshotLogBytes: between,
@@ -112,13 +116,13 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	}
 	if err := h.markStoresSuspect(g); err != nil {
 		h.cancel()
-		return nil, errors.Join(err, h.group.Close())
+		return nil, errors.Join(err, h.Raft.Close())
 	}
-	h.opened.Store(true)
+	h.Opened.Store(true)
 	h.attach()
 	h.wg.Go(h.run)
 	h.wg.Go(h.mover.run)
-	h.wg.Go(func() { h.verifier.digests.run(h.ctx, &n.hashing) })
+	h.wg.Go(func() { h.verifier.digests.Run(h.Ctx, &n.hashing) })
 	h.wg.Go(h.verifier.verifyAll)
 	h.wg.Go(h.snapshotAfterColdStart)
 	return h, nil
@@ -137,12 +141,12 @@ func (h *groupReplica) close() error {
 func (h *groupReplica) end() error {
 	h.cancel()
 	h.lead.Store(nil)
-	h.hotKeys.Release(&NotLeaderError{Group: h.id})
+	h.hotKeys.Release(&NotLeaderError{Group: h.ID})
 	h.wg.Wait()
 	h.archiver.misses.close()
 	h.stopFeedingSinks()
-	err := h.group.Close()
-	h.fsm.moves.copy.Load().close()
+	err := h.Raft.Close()
+	h.FSM.Close()
 	h.hub.close()
 	return err
 }
@@ -152,18 +156,18 @@ func (h *groupReplica) detach() { h.n.feeds.store.offer(h, false, nil) }
 
 // Leading implements replica.Observer.
 func (h *groupReplica) Leading(term uint64) {
-	h.term.Store(term)
+	h.Term.Store(term)
 	wake.Signal(h.wake)
 	h.n.roles.Notify()
 }
 
 // Following implements replica.Observer.
 func (h *groupReplica) Following(replica.ServerID, uint64) {
-	h.term.Store(0)
+	h.Term.Store(0)
 	h.lead.Store(nil)
 	h.stopFeedingSinks()
 	h.callers.release()
-	h.hotKeys.Release(&NotLeaderError{Group: h.id})
+	h.hotKeys.Release(&NotLeaderError{Group: h.ID})
 	wake.Signal(h.wake)
 	h.n.roles.Notify()
 }
@@ -186,7 +190,7 @@ func (h *groupReplica) applied(touched []space.PartitionID) {
 
 // restored runs on the apply goroutine after a snapshot has replaced the partitions.
 func (h *groupReplica) restored() {
-	if !h.opened.Load() {
+	if !h.Opened.Load() {
 		return // openReplica attaches
 	}
 	h.attach()
@@ -207,76 +211,57 @@ func (h *groupReplica) offerToStore(anew bool) {
 }
 
 // storable returns the partitions that this replica may feed to the store.
-func (h *groupReplica) storable() map[space.PartitionID]*hostedPartition {
-	s, all := h.n.control.State(), map[space.PartitionID]*hostedPartition{}
-	mv, moving := control.ScaleOf(s).MoveOf(h.id)
-	for p, c := range h.fsm.withFrozen() {
-		if c.storeBacked.Load() && h.durableLog {
+func (h *groupReplica) storable() map[space.PartitionID]*group.Hosted {
+	s, all := h.n.control.State(), map[space.PartitionID]*group.Hosted{}
+	mv, moving := control.ScaleOf(s).MoveOf(h.ID)
+	for p, c := range h.FSM.WithFrozen() {
+		if c.StoreBacked.Load() && h.durableLog {
 			continue
 		}
 		// Replaying the log brings back partitions that moved away long ago.
-		if !control.ScaleOf(s).HasMoved(p) || s.Table[p] == h.id || moving && mv.Partition == p {
+		if !control.ScaleOf(s).HasMoved(p) || s.Table[p] == h.ID || moving && mv.Partition == p {
 			all[p] = c
 		}
 	}
 	return all
 }
 
-// leadership is one term in which this replica serves as leader.
+// leadership is one term in which this replica serves as leader, with the state that the parts of the replica keep for it.
 type leadership struct {
-	term uint64
-	// A partition's clock is its base plus the monotonic time since started. The bases map is copied
-	// on write when a partition arrives.
-	started   time.Time
-	bases     atomic.Pointer[map[space.PartitionID]space.Time]
+	*group.Leadership
 	direct    atomic.Pointer[directState] // for callers in this process
 	loadMeter loadMeter
 	hotKeys   hotKeyLeader
-	stamps    stamper
 	flushed   atomic.Uint64 // the sum of the partitions' seqs at the last flush: see view_member.go
 	// definedStale says that a request may have applied a definition after the leaderLoop had applied a newer one.
 	definedStale atomic.Bool
 
 	// The remaining fields belong to the leader's goroutine.
 	loop       *leaderLoop
-	partitions *map[space.PartitionID]*hostedPartition // as regroup last saw them
-	expected   *map[space.PartitionID]*hostedPartition // the partitions whose waiters parkAbsent has seen
-	defined    uint64                                  // the version of the control state that feedSinks last passed on
+	partitions *map[space.PartitionID]*group.Hosted // as regroup last saw them
+	expected   *map[space.PartitionID]*group.Hosted // the partitions whose waiters parkAbsent has seen
+	defined    uint64                               // the version of the control state that feedSinks last passed on
 }
 
-// now returns the current time on a partition's clock, which is monotonic.
-func (l *leadership) now(p space.PartitionID) space.Time { return l.at(p, time.Now()) }
+// serving returns the leadership under which this replica may serve, or nil.
+func (h *groupReplica) serving() *leadership { return h.lead.Load() }
 
-// at converts a local time to a partition's clock.
-func (l *leadership) at(p space.PartitionID, now time.Time) space.Time {
-	base, ok := (*l.bases.Load())[p]
-	if !ok {
-		return 0 // this stamp does not advance the clock
+func (h *groupReplica) servingGroup() *group.Leadership {
+	if l := h.serving(); l != nil {
+		return l.Leadership
 	}
-	return base.Add(now.Sub(l.started))
-}
-
-// setClock makes a partition's clock continue from clock, its reading at the local time at.
-func (l *leadership) setClock(p space.PartitionID, clock space.Time, at time.Time) {
-	for {
-		old := l.bases.Load()
-		bases := maps.Clone(*old)
-		bases[p] = clock - space.Time(at.Sub(l.started))
-		if l.bases.CompareAndSwap(old, &bases) {
-			return
-		}
-	}
+	return nil
 }
 
 // submitAdmitted proposes client commands in order and returns their outcomes. Commands that load the
 // archived entries they need go directly before them. A command that still lacks an entry is retried;
 // retries for different partitions run concurrently.
 func (h *groupReplica) submitAdmitted(ctx context.Context, l *leadership, subs []Submission) []Outcome {
-	if len(h.control.State().Readers) > 0 {
-		h.archiver.misses.loadFor(ctx, l, subs)
+	if len(h.Control.State().Readers) > 0 {
+		h.archiver.misses.loadFor(ctx, l.Leadership, subs)
 	}
 	loads := h.archiver.loads(ctx, subs)
-	outs := h.propose(ctx, l, append(loads, subs...))[len(loads):]
+	outs := l.Propose(ctx, append(loads, subs...))[len(loads):]
 	var again map[space.PartitionID][]int
 	for i := range subs {
 		if outs[i].Err == nil && space.Needs(outs[i].Reply) {
@@ -290,7 +275,7 @@ func (h *groupReplica) submitAdmitted(ctx context.Context, l *leadership, subs [
 	for _, places := range again {
 		wg.Go(func() {
 			for _, i := range places {
-				outs[i] = h.archiver.submitLoaded(ctx, l, subs[i])
+				outs[i] = h.archiver.submitLoaded(ctx, l.Leadership, subs[i])
 			}
 		})
 	}
@@ -310,14 +295,14 @@ var _ StoreSource = (*storeSource)(nil)
 
 // Describe implements StoreSource.
 func (s *storeSource) Describe() StoreDescription {
-	p := s.h.fsm.partitionOrFrozen(s.id)
+	p := s.h.FSM.PartitionOrFrozen(s.id)
 	if p == nil {
 		return StoreDescription{}
 	}
-	f := p.epochInfo.Load()
+	f := p.EpochInfo()
 	log := p.Changelog()
 	return StoreDescription{
-		History: p.History(), Origin: f.origin, Epoch: f.epoch, Last: p.lastLogged(),
+		History: p.History(), Origin: f.Origin, Epoch: f.Epoch, Last: p.LastLogged(),
 		Kept: log.Len(), ChangeBytes: uint64(log.Bytes()) / max(1, log.Len()),
 	}
 }
@@ -328,22 +313,22 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 	if _, doubted := s.h.suspectStores.Load(s.id); doubted && !s.external {
 		return dst, space.ErrTrimmed
 	}
-	p := s.h.fsm.partitionOrFrozen(s.id)
+	p := s.h.FSM.PartitionOrFrozen(s.id)
 	if p == nil {
 		return dst, space.ErrAhead
 	}
-	return p.readLogged(dst, after, maxBytes)
+	return p.ReadLogged(dst, after, maxBytes)
 }
 
 // Cut implements StoreSource.
 func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Time, err error) {
-	err = s.h.cut(ctx, func() {
-		if p := s.h.fsm.partitionOrFrozen(s.id); p != nil {
+	err = s.h.Cut(ctx, func() {
+		if p := s.h.FSM.PartitionOrFrozen(s.id); p != nil {
 			img, clock = p.Image(), p.Clock()
 		}
 	})
 	if err == nil && img == nil {
-		err = &NotLeaderError{Group: s.h.id}
+		err = &NotLeaderError{Group: s.h.ID}
 	}
 	if err == nil && !s.external {
 		s.h.suspectStores.Delete(s.id)

@@ -19,9 +19,9 @@ func (n *localNode) HandOver(ctx context.Context, g GroupID) error {
 		return &NotLeaderError{Group: g}
 	}
 	if h.serving() == nil {
-		return h.notLeader()
+		return h.NotLeader()
 	}
-	return n.awaitStepDown(ctx, g, h.handOver(ctx), func() bool { return h.serving() == nil })
+	return n.awaitStepDown(ctx, g, h.HandOver(ctx), func() bool { return h.serving() == nil })
 }
 
 // awaitStepDown waits until this member has observed the end of a transferred leadership, which

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -15,21 +16,21 @@ var _ View = (*hotkey.View)(nil)
 // newHotKeyScheduler returns the scheduler for the handler calls of a replica.
 func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	n := h.n
-	return hotkey.NewScheduler(h.ctx, hotkey.Config{
-		Group: h.id, Member: string(n.name), Logger: h.log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
+	return hotkey.NewScheduler(h.Ctx, hotkey.Config{
+		Group: h.ID, Member: string(n.name), Logger: h.Log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
 			n.monitor.Usage.Ops(ops, true)
-			n.evictor.noteHandler(h.id, ops)
+			n.evictor.noteHandler(h.ID, ops)
 			return ops, err
 		},
 	})
 }
 
 // invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
-func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *hostedPartition, call *Invocation) ([]byte, error) {
+func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
 	if invoker := h.n.across(call); invoker != nil {
-		return invokeAcross(withTrace(ctx, call), invoker.InvokeAcross, l.now(call.Partition), p, call)
+		return invokeAcross(withTrace(ctx, call), invoker.InvokeAcross, l.Now(call.Partition), p, call)
 	}
 	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
 }
@@ -48,16 +49,16 @@ type hotKeyLeader struct {
 
 func (x *hotKeyLeader) Serving() bool { return x.h.serving() == x.l }
 
-func (x *hotKeyLeader) NotLeader() error { return x.h.notLeader() }
+func (x *hotKeyLeader) NotLeader() error { return x.h.NotLeader() }
 
 func (x *hotKeyLeader) Partition(id space.PartitionID) hotkey.Partition {
-	if p := x.h.fsm.partition(id); p != nil {
+	if p := x.h.FSM.Partition(id); p != nil {
 		return p
 	}
 	return nil // a nil pointer would make a non-nil interface
 }
 
-func (x *hotKeyLeader) Clock(id space.PartitionID, now time.Time) space.Time { return x.l.at(id, now) }
+func (x *hotKeyLeader) Clock(id space.PartitionID, now time.Time) space.Time { return x.l.At(id, now) }
 
 func (x *hotKeyLeader) Admit(ctx context.Context, sub Submission, scratch []space.Op, until time.Time) ([]space.Op, error) {
 	c := space.Command{Ops: scratch}
@@ -79,7 +80,7 @@ func (x *hotKeyLeader) Acquire(ctx context.Context, owner space.TxnID, keys map[
 func (x *hotKeyLeader) Confirm(ctx context.Context) error { return x.h.confirm(ctx, x.l) }
 
 func (x *hotKeyLeader) Tick(ctx context.Context, id space.PartitionID) error {
-	return x.h.tick(ctx, x.l, id)
+	return x.l.Tick(ctx, id)
 }
 
 func (x *hotKeyLeader) Validate(ctx context.Context, p hotkey.Partition, set hotkey.ReadSet) (hotkey.ReadSet, error) {
@@ -106,24 +107,24 @@ func (x *hotKeyLeader) FindJob(ctx context.Context, p hotkey.Partition, id space
 // inspect runs fn while no command is being applied, unless p has left this replica.
 func (x *hotKeyLeader) inspect(ctx context.Context, p hotkey.Partition, fn func()) error {
 	here := false
-	err := x.h.inspect(ctx, func() {
+	err := x.h.Inspect(ctx, func() {
 		if here = x.Partition(p.ID()) == p; here {
 			fn()
 		}
 	})
 	if err == nil && !here {
-		return x.h.notLeader()
+		return x.h.NotLeader()
 	}
 	return err
 }
 
 func (x *hotKeyLeader) ReadArchived(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (found Found, err error) {
-	err = x.h.archiver.readArchived(ctx, p.(*hostedPartition), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
+	err = x.h.archiver.readArchived(ctx, p.(*group.Hosted), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
 	return found, err
 }
 
 func (x *hotKeyLeader) EnsureDefined(ctx context.Context, p hotkey.Partition, id space.ID) error {
-	return x.h.ensureDefined(ctx, x.l, p.(*hostedPartition), id)
+	return x.h.ensureDefined(ctx, x.l, p.(*group.Hosted), id)
 }
 
 func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q Match, m Matched) (_ Matched, more bool, err error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -220,7 +221,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 			}
 			continue
 		}
-		st := h.group.Status()
+		st := h.Raft.Status()
 		state, differing := h.state()
 		v.Ready = v.Ready && (extra || st.Leader.Member != "") && state != stateQuarantined
 		voting := voters(st.Members)
@@ -228,21 +229,21 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 			State: state, Differing: differing, Mended: g.MendedTimes(in.n.name),
 			Voters: voting, Learners: len(st.Members) - len(voting),
 			Group: g.ID, Role: st.Role.String(), Serving: h.serving() != nil, Term: st.Term, Leader: st.Leader.Member,
-			Applied: st.Applied, Last: st.Last, Partitions: len(h.fsm.all()),
-			Self: h.self.String(), raft: st,
+			Applied: st.Applied, Last: st.Last, Partitions: len(h.FSM.All()),
+			Self: h.Self.String(), raft: st,
 		})
 		if state == stateLoading {
 			continue // its contents are reported once they are loaded
 		}
 		shown := &v.Groups[len(v.Groups)-1]
-		err := h.group.Inspect(ctx, func() {
+		err := h.Raft.Inspect(ctx, func() {
 			shown.content = &overview.Content{Partitions: make(map[int]int64, shown.Partitions)}
-			shown.used = usedSpaces(h.fsm.all(), s)
-			for _, p := range sortedPartitions(h.fsm.all()) {
+			shown.used = usedSpaces(h.FSM.All(), s)
+			for _, p := range group.SortedPartitions(h.FSM.All()) {
 				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)
 				arrives := moving && mv.Partition == p.ID() // it arrives on all replicas at once, and the source still has it
-				if in.n.cfg.Store != nil && !arrives && !p.storeHasArchive(marks, doubted) {
+				if in.n.cfg.Store != nil && !arrives && !storeHasArchive(p, marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
 				in.n.monitor.Expired.Add(p.TakeExpired())
@@ -288,14 +289,14 @@ func (in inspector) memberViews() []memberView {
 
 // eachReplica runs fn for each partition of every local replica, between two commands. It skips
 // replicas that are still loading.
-func (in inspector) eachReplica(ctx context.Context, fn func(*groupReplica, *hostedPartition)) error {
+func (in inspector) eachReplica(ctx context.Context, fn func(*groupReplica, *group.Hosted)) error {
 	for i := range in.n.groups {
 		h := in.n.groups[i].Load()
-		if h == nil || h.fsm.loading.Load() {
+		if h == nil || h.FSM.Loading.Load() {
 			continue
 		}
-		err := h.group.Inspect(ctx, func() {
-			for _, p := range sortedPartitions(h.fsm.all()) {
+		err := h.Raft.Inspect(ctx, func() {
+			for _, p := range group.SortedPartitions(h.FSM.All()) {
 				fn(h, p)
 			}
 		})
@@ -308,10 +309,10 @@ func (in inspector) eachReplica(ctx context.Context, fn func(*groupReplica, *hos
 
 func (in inspector) partitionViews(ctx context.Context) ([]partitionView, error) {
 	views := []partitionView{}
-	err := in.eachReplica(ctx, func(h *groupReplica, p *hostedPartition) {
+	err := in.eachReplica(ctx, func(h *groupReplica, p *group.Hosted) {
 		st := p.Status()
 		v := partitionView{
-			Partition: st.ID, Group: h.id, History: st.History.String(), Epoch: st.Epoch, Seq: st.Seq, Floor: st.Floor,
+			Partition: st.ID, Group: h.ID, History: st.History.String(), Epoch: st.Epoch, Seq: st.Seq, Floor: st.Floor,
 			Entries: st.Entries, Bytes: st.Bytes, LogBytes: st.LogBytes, Answers: st.Answers, Repeats: st.Repeats, Waiting: st.Waiting,
 		}
 		for _, w := range st.Watermarks {
@@ -335,8 +336,8 @@ func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 		image   *space.Image
 	}
 	var cuts []cut
-	err := in.eachReplica(ctx, func(h *groupReplica, p *hostedPartition) {
-		cuts = append(cuts, cut{h, p.ID(), p.History(), h.group.Applied(), p.Image()})
+	err := in.eachReplica(ctx, func(h *groupReplica, p *group.Hosted) {
+		cuts = append(cuts, cut{h, p.ID(), p.History(), h.Raft.Applied(), p.Image()})
 	})
 	if err != nil {
 		return nil, err
@@ -346,12 +347,12 @@ func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		if err := c.of.logged(ctx); err != nil {
+		if err := c.of.Logged(ctx); err != nil {
 			return nil, err
 		}
 		d := c.image.Digest()
 		views = append(views, digestView{
-			Group: c.of.id, Attempt: c.of.attempt, Partition: c.id, History: c.history.String(), Seq: d.Seq, Applied: c.applied,
+			Group: c.of.ID, Attempt: c.of.Attempt, Partition: c.id, History: c.history.String(), Seq: d.Seq, Applied: c.applied,
 			Content: hex.EncodeToString(d.Content[:]), State: hex.EncodeToString(d.State[:]),
 		})
 	}
@@ -373,7 +374,7 @@ func (in inspector) pumpView() any {
 		if h == nil {
 			continue
 		}
-		for _, p := range sortedPartitions(h.fsm.all()) {
+		for _, p := range group.SortedPartitions(h.FSM.All()) {
 			last := p.Changelog().Last()
 			views = append(views, map[string]any{
 				"partition": p.ID(), "seq": last, "durable": marks[p.ID()], "backlog": last - min(last, marks[p.ID()]),

@@ -38,8 +38,8 @@ func (in inspector) sampleJobs(ctx context.Context, g GroupID, content *overview
 		return true
 	}
 	content.Queues = map[string]overview.Jobs{}
-	return h.group.Inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	return h.Raft.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
 			if int(id) >= len(s.Table) || s.Table[id] != g {
 				continue // it is moving, and is counted in the other group
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -125,7 +126,7 @@ func partitionNumbers(ps []space.PartitionID) (numbers []int) {
 
 // usedSpaces returns those of the first overview.MaxSpaces spaces that have had an entry in one of the partitions. Only
 // the apply goroutine may call it.
-func usedSpaces(partitions map[space.PartitionID]*hostedPartition, s *State) map[space.ID]bool {
+func usedSpaces(partitions map[space.PartitionID]*group.Hosted, s *State) map[space.ID]bool {
 	used := map[space.ID]bool{}
 	for _, p := range partitions {
 		for id := range p.UsedSpaceIDs() {
@@ -152,7 +153,7 @@ func (in inspector) sizes(g GroupID, used map[space.ID]bool) map[string]overview
 			continue
 		}
 		var size overview.Size
-		for id, p := range h.fsm.all() {
+		for id, p := range h.FSM.All() {
 			if int(id) >= len(s.Table) || s.Table[id] != g {
 				continue // it is moving, and is counted in the other group
 			}

@@ -34,7 +34,7 @@ func (in inspector) spaceViews() []spaceView {
 			if h == nil {
 				continue
 			}
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				v.Entries += p.Count(id) + p.CountHidden(id)
 				v.Archived += p.ArchivedCount(id)
 				v.MemoryBytes += p.Resident(id)

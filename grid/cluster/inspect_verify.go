@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -21,10 +22,10 @@ const (
 
 // state returns the replica's state for a listing, and the diverged partitions if there are any.
 func (h *groupReplica) state() (string, []space.PartitionID) {
-	if h.quarantined.Load() {
+	if h.Quarantined.Load() {
 		return stateQuarantined, nil
 	}
-	if h.fsm.loading.Load() {
+	if h.FSM.Loading.Load() {
 		return stateLoading, nil
 	}
 	if h.serving() != nil {
@@ -53,13 +54,13 @@ func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
 		if h == nil {
 			continue
 		}
-		for _, p := range sortedPartitions(h.fsm.all()) {
+		for _, p := range group.SortedPartitions(h.FSM.All()) {
 			l := h.serving()
 			if l == nil {
 				break
 			}
 			one, cancel := context.WithTimeout(ctx, verifyTime)
-			view := verifyView{checkView: h.verifier.verify(one, l, p.ID())}
+			view := verifyView{checkView: h.verifier.verify(one, l.Leadership, p.ID())}
 			cancel()
 			var err error
 			if view.Misplaced, err = h.countMisplaced(ctx, p.ID()); err != nil {

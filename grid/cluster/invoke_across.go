@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -34,7 +35,7 @@ func (n *localNode) across(call *Invocation) acrossInvoker {
 
 // invokeAcross answers a call as Apply would: it refuses an identity whose earlier attempts cannot be
 // known any more, and turns the response into a reply. The reply has no Seq, since the writes may lie anywhere.
-func invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *hostedPartition, call *Invocation) ([]byte, error) {
+func invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *group.Hosted, call *Invocation) ([]byte, error) {
 	reply := space.Reply{Failed: -1, Clock: now}
 	switch left := call.Deadline.Sub(reply.Clock); {
 	case call.History != p.History():

@@ -20,14 +20,14 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 	if h == nil || handlers == nil || !handlers.Hosts(call) || call.Repeat || len(call.Scatter) > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}
-	p := h.fsm.partition(call.Partition)
-	if _, _, led := h.group.Leader(); p == nil || !led {
+	p := h.FSM.Partition(call.Partition)
+	if _, _, led := h.Raft.Leader(); p == nil || !led {
 		return nil, rpc.ErrLeaderOnly
 	}
 	clock := func(ctx context.Context) (space.Time, error) { return n.router.Clock(ctx, call.Partition) }
 	if !handlers.Across(call) {
 		submit := func(ctx context.Context, sub Submission) Outcome { return router.SubmitFor(ctx, n.router, g, sub) }
-		return h.hotKeys.InvokeOnFollower(ctx, hotkey.Follower{Partition: p, Clock: clock, CatchUp: h.group.CatchUp, Submit: submit}, call)
+		return h.hotKeys.InvokeOnFollower(ctx, hotkey.Follower{Partition: p, Clock: clock, CatchUp: h.Raft.CatchUp, Submit: submit}, call)
 	}
 	now, err := clock(ctx)
 	if err != nil {

@@ -123,16 +123,16 @@ func (h *groupReplica) acquire(ctx context.Context, l *leadership, owner space.T
 			request.Release()
 		}
 	}()
-	state := h.control.State()
+	state := h.Control.State()
 	for k := range keys {
 		if barrier {
-			err = h.tick(ctx, l, state.PartitionOf(k.Space, []byte(k.Key)))
+			err = l.Tick(ctx, state.PartitionOf(k.Space, []byte(k.Key)))
 		}
 		break // the partitions of a group share one log
 	}
 	for err == nil {
 		finished, prepared := h.locks.finished.Changed(), false
-		if err = h.inspect(ctx, func() { prepared = h.anyPrepared(keys, state) }); !prepared {
+		if err = h.Inspect(ctx, func() { prepared = h.anyPrepared(keys, state) }); !prepared {
 			break
 		}
 		select {
@@ -150,7 +150,7 @@ func (h *groupReplica) acquire(ctx context.Context, l *leadership, owner space.T
 func (h *groupReplica) anyPrepared(keys map[keylock.Key]keylock.Mode, state *State) bool {
 	for k, mode := range keys {
 		key := []byte(k.Key)
-		p := h.fsm.partition(state.PartitionOf(k.Space, key))
+		p := h.FSM.Partition(state.PartitionOf(k.Space, key))
 		if p != nil && (p.AboutToChange(k.Space, key) || mode == keylock.Exclusive && p.Locked(k.Space, key)) {
 			return true
 		}
@@ -175,7 +175,7 @@ func (h *groupReplica) readLocked(ctx context.Context, l *leadership, id space.P
 			reply.Results[i+1].Entries = []space.Entry{found[i].Entry}
 		}
 	}
-	return reply.Append(nil), h.foundLogged(ctx, gets, found)
+	return reply.Append(nil), h.FoundLogged(ctx, gets, found)
 }
 
 // lockMode returns the mode in which an operation of a command uses its key, and false if it names none

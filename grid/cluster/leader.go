@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -30,16 +31,16 @@ func (h *groupReplica) run() {
 	for {
 		changed := h.n.states.Changed()
 		h.runOnce()
-		if h.ctx.Err() != nil {
+		if h.Ctx.Err() != nil {
 			return
 		}
 		wait := wake.OnBeat(dutyEvery)
-		if h.term.Load() == 0 && !h.founding() {
+		if h.Term.Load() == 0 && !h.founding() {
 			wait = time.Hour // h.wake ends the wait
 		}
 		timer.Reset(wait)
 		select {
-		case <-h.ctx.Done():
+		case <-h.Ctx.Done():
 			return
 		case <-h.wake:
 		case <-changed:
@@ -50,34 +51,34 @@ func (h *groupReplica) run() {
 
 // runOnce takes over if this replica has just been elected, and runs one round of the leaderLoop.
 func (h *groupReplica) runOnce() {
-	term := h.term.Load()
+	term := h.Term.Load()
 	if term == 0 {
 		if h.founding() {
 			h.promoteVoters() // raft may lead already while the state is still loading
 		}
 		return
 	}
-	if h.quarantined.Load() {
-		ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
+	if h.Quarantined.Load() {
+		ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
 		defer cancel()
-		h.handOver(ctx)
+		h.HandOver(ctx)
 		return
 	}
-	if !h.approved() {
+	if !h.Approved() {
 		h.promoteVoters()
 		return
 	}
 	l := h.lead.Load()
-	if l == nil || l.term != term {
+	if l == nil || l.Term != term {
 		var err error
 		if l, err = h.takeOver(term); err != nil {
-			if h.ctx.Err() == nil && h.term.Load() == term {
-				h.log.Warn("taking over as leader failed, and will be retried", "term", term, "err", err)
+			if h.Ctx.Err() == nil && h.Term.Load() == term {
+				h.Log.Warn("taking over as leader failed, and will be retried", "term", term, "err", err)
 			}
 			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
+	ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
 	defer cancel()
 	l.loop.round(ctx)
 }
@@ -85,31 +86,31 @@ func (h *groupReplica) runOnce() {
 // epochStart records that opening has proposed new epochs for a term that does not serve yet.
 type epochStart struct {
 	term uint64
-	at   time.Time                              // when the wall clock was read
-	of   map[space.PartitionID]*hostedPartition // the partitions covered; earlier log entries may still add others
+	at   time.Time                           // when the wall clock was read
+	of   map[space.PartitionID]*group.Hosted // the partitions covered; earlier log entries may still add others
 }
 
 // opening implements replica.GroupConfig.Opening. It puts the epoch commands into a new leader's
 // first log entry, which saves a round trip during failover.
 func (h *groupReplica) opening(term uint64) [][]byte {
-	if !h.approved() {
+	if !h.Approved() {
 		return nil // it may be a long time until this replica can serve
 	}
-	all := h.fsm.all()
+	all := h.FSM.All()
 	h.epochStart.Store(&epochStart{term, time.Now(), all})
 	var commands [][]byte
 	for _, c := range h.epochs(all) {
-		commands = append(commands, appendCommand(nil, c.partition, 0, c.command.Append(nil)))
+		commands = append(commands, group.AppendCommand(nil, c.Partition, 0, c.Command.Append(nil)))
 	}
 	return commands
 }
 
 // epochs returns the commands that raise the epochs of partitions.
-func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []systemCommand {
+func (h *groupReplica) epochs(of map[space.PartitionID]*group.Hosted) []group.SystemCommand {
 	wall := h.n.cfg.Wall().UnixNano()
-	var commands []systemCommand
-	for _, p := range sortedPartitions(of) {
-		commands = append(commands, systemCommand{p.ID(), space.EpochCommand(wall)})
+	var commands []group.SystemCommand
+	for _, p := range group.SortedPartitions(of) {
+		commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.EpochCommand(wall)})
 	}
 	return commands
 }
@@ -118,30 +119,30 @@ func (h *groupReplica) epochs(of map[space.PartitionID]*hostedPartition) []syste
 // epochs that opening has not raised, advances the clocks past the outage, and applies missing
 // definitions.
 func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
-	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
+	ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
 	defer cancel()
-	l := &leadership{term: term, stamps: stamper{drawing: make(chan struct{}, 1)}}
+	l := &leadership{Leadership: h.NewLeadership(term)}
 	h.archiver.beginTerm()
 	l.hotKeys = hotKeyLeader{h, l}
 	l.loop = h.newLeaderLoop(l)
 	bases := map[space.PartitionID]space.Time{}
-	l.bases.Store(&bases)
-	err := h.group.Inspect(ctx, func() {
-		l.partitions = h.fsm.partitions.Load()
-		for id, p := range h.fsm.all() {
+	l.Bases.Store(&bases)
+	err := h.Raft.Inspect(ctx, func() {
+		l.partitions = h.FSM.PartitionSet()
+		for id, p := range h.FSM.All() {
 			bases[id] = p.Clock()
 		}
-		l.started = time.Now()
+		l.Started = time.Now()
 	})
 	if err != nil {
 		return nil, err
 	}
 	unraised := maps.Clone(*l.partitions)
 	if up := h.epochStart.Swap(nil); up != nil && up.term == term {
-		l.started = up.at
-		maps.DeleteFunc(unraised, func(id space.PartitionID, _ *hostedPartition) bool { return up.of[id] != nil })
+		l.Started = up.at
+		maps.DeleteFunc(unraised, func(id space.PartitionID, _ *group.Hosted) bool { return up.of[id] != nil })
 	}
-	if err := h.proposeSystem(ctx, l, h.epochs(unraised)); err != nil {
+	if err := l.ProposeSystem(ctx, h.epochs(unraised)); err != nil {
 		return nil, err
 	}
 	if err := h.skipOutage(ctx, l); err != nil {
@@ -153,10 +154,10 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	h.verifier.forget()
 	l.direct.Store(h.directState(l))
 	h.lead.Store(l)
-	if h.term.Load() != term || h.quarantined.Load() {
+	if h.Term.Load() != term || h.Quarantined.Load() {
 		h.lead.CompareAndSwap(l, nil)
 	}
 	h.n.roles.Notify()
-	h.log.Info("leads", "term", term, "partitions", len(bases))
+	h.Log.Info("leads", "term", term, "partitions", len(bases))
 	return l, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -24,28 +25,25 @@ const (
 	// leadership. After a network partition, gossip hears from a member before that member's own connections have
 	// been dialed again. Until then it cannot ask for votes, and the group would have no leader.
 	preferBack = 2 * time.Second
-	// handOverAgain is how often a leader that wants to step down polls for a voter that has caught
-	// up.
-	handOverAgain = 20 * time.Millisecond
 )
 
 // align reconciles the raft membership with the table, one change per round. In order of priority it
 // removes outlived and stale replicas, adds missing ones, removes extra ones, takes the next
 // placement step, and transfers leadership to the preferred replica.
 func (lp *leaderLoop) align(ctx context.Context) error {
-	s := lp.control.State()
-	g, ok := s.Group(lp.id)
+	s := lp.Control.State()
+	g, ok := s.Group(lp.ID)
 	if !ok || g.Stage != Serving {
 		return nil
 	}
-	members := lp.members()
-	if former, ok := outlived(s, g, members); ok && former != lp.self {
-		return lp.group.Remove(ctx, former)
+	members := lp.Members()
+	if former, ok := outlived(s, g, members); ok && former != lp.Self {
+		return lp.Raft.Remove(ctx, former)
 	}
 	if done, err := lp.dismissStale(ctx, members); done || err != nil {
 		return err
 	}
-	settled, err := lp.complete(ctx, s, g, members)
+	settled, err := completeGroup(ctx, lp.Group, s, g, members)
 	if err != nil || !settled {
 		return err
 	}
@@ -77,9 +75,9 @@ func superseded(r Replica, s *State) bool {
 	return ok && m.Incarnation > r.Incarnation
 }
 
-// complete adds the next replica that is in the table but not in the group, or promotes it to voter.
+// completeGroup adds the next replica that is in the table but not in the group, or promotes it to voter.
 // It reports whether no replica is left to add or wait for.
-func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
+func completeGroup(ctx context.Context, h *group.Group, s *State, g *Group, members map[replica.ServerID]bool) (settled bool, err error) {
 	settled = true
 	for _, r := range g.Replicas {
 		if m, ok := s.Member(r.Member); ok && m.State == Lost || superseded(r, s) {
@@ -89,9 +87,9 @@ func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members ma
 		votes, there := members[id]
 		switch {
 		case !there:
-			return false, h.group.AddLearner(ctx, id)
-		case !votes && r.Role == Voter && h.group.CaughtUp(id):
-			return false, h.group.AddVoter(ctx, id)
+			return false, h.Raft.AddLearner(ctx, id)
+		case !votes && r.Role == Voter && h.Raft.CaughtUp(id):
+			return false, h.Raft.AddVoter(ctx, id)
 		case !votes && r.Role == Voter && !control.IsAway(s, r.Member):
 			settled = false
 		}
@@ -103,27 +101,27 @@ func (h *raftGroup) complete(ctx context.Context, s *State, g *Group, members ma
 // serve yet.
 func (h *groupReplica) promoteVoters() {
 	s := h.n.control.State()
-	g, ok := s.Group(h.id)
-	if !ok || g.Stage != Bootstrapping || g.Bootstrap.Attempt != h.attempt || g.Bootstrap.Member != h.n.name {
+	g, ok := s.Group(h.ID)
+	if !ok || g.Stage != Bootstrapping || g.Bootstrap.Attempt != h.Attempt || g.Bootstrap.Member != h.n.name {
 		return
 	}
-	ctx, cancel := context.WithTimeout(h.ctx, takeOverTime)
+	ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
 	defer cancel()
-	if _, err := h.complete(ctx, s, g, h.members()); err != nil && h.ctx.Err() == nil {
-		h.log.Debug("a replica is not added yet", "err", err)
+	if _, err := completeGroup(ctx, &h.Group, s, g, h.Members()); err != nil && h.Ctx.Err() == nil {
+		h.Log.Debug("a replica is not added yet", "err", err)
 	}
 }
 
 // votersPromoted reports whether all voters of the table that are alive and not leaving have been
 // promoted. With fewer, the group might not survive the loss of one.
 func (h *groupReplica) votersPromoted(g *Group) bool {
-	members := h.members()
+	members := h.Members()
 	for _, r := range g.Replicas {
 		if r.Role == Voter && !members[serverID(g, r)] && h.n.staying(r.Member) {
 			return false
 		}
 	}
-	return members[h.self]
+	return members[h.Self]
 }
 
 // serverID returns a replica's raft identity. Each incarnation of a replica gets a new one, so that
@@ -150,11 +148,11 @@ func (lp *leaderLoop) removeExtra(ctx context.Context, g *Group, members map[rep
 		switch {
 		case time.Since(lp.extra.since) < extraTime:
 			return true, nil
-		case id == lp.self:
-			lp.handOver(ctx)
+		case id == lp.Self:
+			lp.HandOver(ctx)
 			return true, nil
 		}
-		return true, lp.group.Remove(ctx, id)
+		return true, lp.Raft.Remove(ctx, id)
 	}
 	lp.extra.id = replica.ServerID{}
 	return false, nil
@@ -168,11 +166,11 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 		return lp.exchange.step(ctx, s, g)
 	}
 	for _, m := range Desired(s) {
-		if m.Group != lp.id {
+		if m.Group != lp.ID {
 			continue
 		}
 		step := m.Next(g)
-		if step.Kind == Promote && !lp.group.CaughtUp(serverID(g, step.Replica)) {
+		if step.Kind == Promote && !lp.Raft.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
 		if lp.needed(s, &step) && !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
@@ -206,30 +204,30 @@ func (lp *leaderLoop) needed(s *State, step *Step) bool {
 // intends, or away from a member that should not lead. It does nothing while replicas have diverged: operators
 // repair them from the leader's state, and another leader would serve different values.
 func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error) {
-	self := MemberID(lp.self.Member)
+	self := MemberID(lp.Self.Member)
 	successors := control.Successors(s, g, self)
 	if len(successors) == 0 {
 		return nil
 	}
 	// A leader that may stay has one successor, the preferred replica, and can wait for it.
 	if control.ShouldLead(s, self) {
-		if !lp.staying(successors[0].Member) {
+		if !lp.Staying(successors[0].Member) {
 			lp.missed = time.Now()
 		}
 		if time.Since(lp.missed) < preferBack {
 			return nil
 		}
 	}
-	if time.Since(lp.l.started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
+	if time.Since(lp.l.Started) < preferAfter || time.Since(lp.offered) < preferAgain || len(lp.verifier.differing()) > 0 {
 		return nil
 	}
-	members := lp.members()
+	members := lp.Members()
 	for _, r := range successors {
-		if to := serverID(g, r); members[to] && lp.group.CaughtUp(to) && lp.staying(r.Member) && !lp.deploying(r.Member) {
+		if to := serverID(g, r); members[to] && lp.Raft.CaughtUp(to) && lp.Staying(r.Member) && !lp.Deploying(r.Member) {
 			if lp.offered = time.Now(); !lp.hasUnits(ctx, r.Member) {
 				continue
 			}
-			if err = lp.transfer(ctx, to); err == nil {
+			if err = lp.Transfer(ctx, to); err == nil {
 				break
 			}
 		}
@@ -240,27 +238,14 @@ func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error
 // stepDown transfers leadership away from a member that should not lead. Unlike align, it does not wait until the
 // group's replicas have settled.
 func (lp *leaderLoop) stepDown(ctx context.Context) error {
-	s := lp.control.State()
+	s := lp.Control.State()
 	if deploying(lp.cfg) {
 		return lp.yield(ctx, s)
 	}
-	if g, ok := s.Group(lp.id); ok && !control.ShouldLead(s, MemberID(lp.self.Member)) {
+	if g, ok := s.Group(lp.ID); ok && !control.ShouldLead(s, MemberID(lp.Self.Member)) {
 		return lp.prefer(ctx, s, g)
 	}
 	return nil
-}
-
-// byFitness returns the members of a raft group, with those that should not lead last.
-func byFitness(s *State, g *replica.Group) []replica.GroupMember {
-	var fit, unfit []replica.GroupMember
-	for _, m := range g.Status().Members {
-		if control.ShouldLead(s, MemberID(m.ID.Member)) {
-			fit = append(fit, m)
-		} else {
-			unfit = append(unfit, m)
-		}
-	}
-	return append(fit, unfit...)
 }
 
 // seemsAlive reports whether gossip has not declared a member dead.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -27,38 +28,38 @@ const clockSlack = time.Second
 func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	s := h.n.control.State()
 	if h.lacksReading(ctx) {
-		h.n.borrowReadings(ctx, h.id)
+		h.n.borrowReadings(ctx, h.ID)
 	}
-	var commands []systemCommand
+	var commands []group.SystemCommand
 	skips := map[space.PartitionID]time.Duration{}
-	err := h.group.Inspect(ctx, func() {
+	err := h.Raft.Inspect(ctx, func() {
 		now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
-		for _, p := range sortedPartitions(h.fsm.all()) {
+		for _, p := range group.SortedPartitions(h.FSM.All()) {
 			if max(p.Level(), s.Level) < space.LevelExact || !p.Leased() {
 				continue
 			}
 			id, zero := p.ID(), p.Zero()
 			if p.Level() < space.LevelExact { // the level of a partition that has just been loaded
 				stored, ok := h.n.clocks.stored[id]
-				if !ok || stored.Epoch+space.EpochGap < p.arrived {
+				if !ok || stored.Epoch+space.EpochGap < p.Arrived {
 					continue // entries may come from a leader that this member never saw
 				}
 				zero = stored.Zero
-				commands = append(commands, systemCommand{id, space.LevelCommand(s.Level)})
+				commands = append(commands, group.SystemCommand{Partition: id, Command: space.LevelCommand(s.Level)})
 			}
-			clock := l.at(id, now)
+			clock := l.At(id, now)
 			due := h.n.clocks.due(p.Partition, clock, space.Time(wall-zero), now)
 			skips[id] = due.Sub(clock)
-			commands = append(commands, systemCommand{id, space.ClockCommand(skips[id], wall-int64(due))})
+			commands = append(commands, group.SystemCommand{Partition: id, Command: space.ClockCommand(skips[id], wall-int64(due))})
 		}
 	})
 	if err == nil && len(commands) > 0 {
-		err = h.proposeSystem(ctx, l, commands)
+		err = l.ProposeSystem(ctx, commands)
 	}
 	if err != nil {
 		return err
 	}
-	bases := *l.bases.Load() // not shared yet, so it can be changed in place
+	bases := *l.Bases.Load() // not shared yet, so it can be changed in place
 	for id, skip := range skips {
 		bases[id] = bases[id].Add(skip)
 	}
@@ -78,8 +79,8 @@ func (c *partitionClocks) due(p *space.Partition, stands, byWall space.Time, now
 // on the wall clock alone.
 func (h *groupReplica) lacksReading(ctx context.Context) bool {
 	lacks := false
-	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	err := h.Raft.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
 			_, has := h.n.clocks.reading(id)
 			lacks = lacks || !has && p.Level() >= space.LevelExact && p.Leased()
 		}
@@ -94,12 +95,12 @@ func (lp *leaderLoop) syncWallClock(ctx context.Context) error {
 		return nil
 	}
 	now, wall := time.Now(), lp.cfg.Wall().UnixNano()
-	var commands []systemCommand
-	for _, p := range sortedPartitions(lp.fsm.all()) {
-		zero := wall - int64(lp.l.at(p.ID(), now))
-		if p.Level() >= space.LevelExact && time.Duration(zero-p.epochInfo.Load().wall).Abs() > clockSlack {
-			commands = append(commands, systemCommand{p.ID(), space.ClockCommand(0, zero)})
+	var commands []group.SystemCommand
+	for _, p := range group.SortedPartitions(lp.FSM.All()) {
+		zero := wall - int64(lp.l.At(p.ID(), now))
+		if p.Level() >= space.LevelExact && time.Duration(zero-p.EpochInfo().Wall).Abs() > clockSlack {
+			commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.ClockCommand(0, zero)})
 		}
 	}
-	return lp.proposeSystem(ctx, lp.l, commands)
+	return lp.l.ProposeSystem(ctx, commands)
 }

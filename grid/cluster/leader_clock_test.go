@@ -59,7 +59,7 @@ func TestNewLeaderWithAWrongClockEndsNoLease(t *testing.T) {
 		}
 		offset.Store(int64(24 * time.Hour))
 		before := leader.serving()
-		leader.handOver(t.Context())
+		leader.HandOver(t.Context())
 		g.eventually("another member leads", func() bool { return leader.serving() != before })
 		if _, ok := read(t, r, id, "k"); !ok {
 			t.Error("the lease has ended")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -45,15 +46,15 @@ type defineProgress struct {
 type defineBatch struct {
 	config     appliedConfig
 	partitions []space.PartitionID
-	commands   []systemCommand
+	commands   []group.SystemCommand
 	compared   int  // definitions
 	last       bool // no other partition is behind
 }
 
 // plan returns the next batch. partitions ascend. Only the apply goroutine may call it.
-func (d *defineProgress) plan(partitions []*hostedPartition, s *State) defineBatch {
+func (d *defineProgress) plan(partitions []*group.Hosted, s *State) defineBatch {
 	b := defineBatch{config: appliedConfig{s.Spaces, s.Sinks, s.Level, true}}
-	first := max(0, slices.IndexFunc(partitions, func(p *hostedPartition) bool { return p.ID() >= d.next }))
+	first := max(0, slices.IndexFunc(partitions, func(p *group.Hosted) bool { return p.ID() >= d.next }))
 	since, changed := s.Spaces, []space.ID(nil) // neighbours have usually reached the same state
 	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
 		had := d.of[p.ID()]
@@ -78,7 +79,7 @@ func (d *defineProgress) plan(partitions []*hostedPartition, s *State) defineBat
 		}
 		b.partitions = append(b.partitions, p.ID())
 		for _, c := range commands {
-			b.commands = append(b.commands, systemCommand{p.ID(), c})
+			b.commands = append(b.commands, group.SystemCommand{Partition: p.ID(), Command: c})
 		}
 	}
 	b.last = true
@@ -113,13 +114,13 @@ func (lp *leaderLoop) define(ctx context.Context) error {
 	if lp.l.definedStale.Swap(false) {
 		lp.defined = defineProgress{}
 	}
-	for begun := time.Now(); !lp.defined.all.is(lp.control.State()) && time.Since(begun) < defineTime; {
+	for begun := time.Now(); !lp.defined.all.is(lp.Control.State()) && time.Since(begun) < defineTime; {
 		var b defineBatch
 		// Read the state again: a write may have applied a newer one while Inspect was waiting.
-		if err := lp.group.Inspect(ctx, func() { b = lp.defined.plan(sortedPartitions(lp.fsm.all()), lp.control.State()) }); err != nil {
+		if err := lp.Raft.Inspect(ctx, func() { b = lp.defined.plan(group.SortedPartitions(lp.FSM.All()), lp.Control.State()) }); err != nil {
 			return err
 		}
-		err := lp.proposeSystem(ctx, lp.l, b.commands)
+		err := lp.l.ProposeSystem(ctx, b.commands)
 		if lp.defined.note(&b, err == nil); err != nil || b.last {
 			return err
 		}
@@ -131,7 +132,7 @@ func (lp *leaderLoop) define(ctx context.Context) error {
 // is proposed. It does nothing if the partition has the space or the space was deleted. If the
 // definition does not reach the partition within definitionWait, it fails with ErrUnavailable and the
 // request can be retried.
-func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *hostedPartition, id space.ID) error {
+func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) error {
 	if id == 0 || p.Has(id) {
 		return nil
 	}
@@ -143,7 +144,7 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 		changed := h.n.states.Changed()
 		s := h.n.control.State()
 		if def, ok := s.SpaceByID(id); ok {
-			err := h.proposeSystem(ctx, l, defining(p.Partition, s, def))
+			err := l.ProposeSystem(ctx, defining(p.Partition, s, def))
 			if since := changedSpaces(s.Spaces, h.n.control.State().Spaces); slices.Contains(since, id) || slices.Contains(since, def.DeadLetter) {
 				l.definedStale.Store(true)
 			}
@@ -164,7 +165,7 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *host
 }
 
 // ensureAllDefined calls ensureDefined for every space that ops use.
-func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *hostedPartition, ops []space.Op) error {
+func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *group.Hosted, ops []space.Op) error {
 	last := space.ID(0)
 	for i := range ops {
 		if id := ops[i].Space; id != last {

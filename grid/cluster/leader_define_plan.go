@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -136,17 +137,17 @@ func sinkCommands(p *space.Partition, s *State) (commands []space.Command) {
 //     by name would otherwise delete the new rows.
 //   - The dead-letter space comes next. Otherwise an entry whose last attempt fails would not find it
 //     and would stay where it is.
-func defining(p *space.Partition, s *State, def *space.Definition) (commands []systemCommand) {
+func defining(p *space.Partition, s *State, def *space.Definition) (commands []group.SystemCommand) {
 	if replaced(p, def) {
 		return nil
 	}
 	for _, c := range append(raising(p, s), dropping(p, p.SpaceIDs(), s)...) {
-		commands = append(commands, systemCommand{p.ID(), c})
+		commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: c})
 	}
 	if dead, ok := s.SpaceByID(def.DeadLetter); ok {
 		if !p.Has(dead.ID) {
-			commands = append(commands, systemCommand{p.ID(), space.DefineCommand(dead)})
+			commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.DefineCommand(dead)})
 		}
 	}
-	return append(commands, systemCommand{p.ID(), space.DefineCommand(def)})
+	return append(commands, group.SystemCommand{Partition: p.ID(), Command: space.DefineCommand(def)})
 }

@@ -8,13 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // defineModel runs the leader's batches on bare partitions.
 type defineModel struct {
 	defineProgress
-	partitions []*hostedPartition
+	partitions []*group.Hosted
 	state      State
 	compared   int
 }
@@ -22,7 +23,7 @@ type defineModel struct {
 func newDefineModel(partitions int) *defineModel {
 	m := &defineModel{}
 	for id := range partitions {
-		m.partitions = append(m.partitions, &hostedPartition{Partition: space.New(space.PartitionID(id), space.History{1})})
+		m.partitions = append(m.partitions, &group.Hosted{Partition: space.New(space.PartitionID(id), space.History{1})})
 	}
 	return m
 }
@@ -32,9 +33,9 @@ func (m *defineModel) create() {
 	m.state.Spaces = append(m.state.Spaces, space.Definition{ID: m.state.LastSpace, Name: "s" + strconv.Itoa(int(m.state.LastSpace))})
 }
 
-func (m *defineModel) apply(commands []systemCommand) {
+func (m *defineModel) apply(commands []group.SystemCommand) {
 	for i := range commands {
-		m.partitions[commands[i].partition].Apply(0, &commands[i].command)
+		m.partitions[commands[i].Partition].Apply(0, &commands[i].Command)
 	}
 }
 
@@ -114,9 +115,9 @@ func TestIdleSpacesCostLittle(t *testing.T) {
 				time.Sleep(time.Second)
 				inspector{n}.Sample()
 				h := n.replicaOf(1)
-				_ = h.group.Inspect(t.Context(), func() { // as the sample of a member with a store does
-					for _, p := range h.fsm.all() {
-						p.archiveSeq()
+				_ = h.Raft.Inspect(t.Context(), func() { // as the sample of a member with a store does
+					for _, p := range h.FSM.All() {
+						archiveSeq(p)
 					}
 				})
 			}

@@ -30,7 +30,7 @@ func TestASpaceEndsBeforeTheNextOfItsName(t *testing.T) {
 	}
 	acquaint := func(s *State) {
 		for _, c := range defining(p, s, &s.Spaces[0]) {
-			apply(c.command)
+			apply(c.Command)
 		}
 	}
 	duty := func(s *State) {
@@ -76,7 +76,7 @@ func TestDefinitionsAreNotOld(t *testing.T) {
 		h := n.replicaOf(r.State().Table[0])
 		standing, goOn, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 		go func() {
-			done <- h.group.Inspect(t.Context(), func() {
+			done <- h.Raft.Inspect(t.Context(), func() {
 				close(standing)
 				<-goOn
 			})
@@ -95,7 +95,7 @@ func TestDefinitionsAreNotOld(t *testing.T) {
 		if reply := write(t, r, next, "a", "1"); reply.Err() != nil {
 			t.Fatal(reply.Err())
 		}
-		changes, err := h.fsm.partition(at(r, "a")).Changelog().Read(nil, 0, 1<<20)
+		changes, err := h.FSM.Partition(at(r, "a")).Changelog().Read(nil, 0, 1<<20)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,7 +42,7 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 	lp, moves := x.loop, Desired(s)
 	why := ""
 	defer func() { x.waits.Store(&why) }()
-	i := slices.IndexFunc(moves, func(m Move) bool { return m.Group == lp.id })
+	i := slices.IndexFunc(moves, func(m Move) bool { return m.Group == lp.ID })
 	if i < 0 {
 		return false, nil
 	}
@@ -69,14 +69,14 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 		if why, err = x.refusalReason(ctx, step.Replica); why != "" {
 			return false, err
 		}
-	case step.Kind == Promote && !lp.group.CaughtUp(id):
+	case step.Kind == Promote && !lp.Raft.CaughtUp(id):
 		return true, x.watch(ctx, step.Replica, id)
 	case step.Kind == Remove:
 		if why = x.removalBlocker(ctx, s, g, &step); why != "" {
 			return false, nil
 		}
-		if id == lp.self {
-			lp.handOver(ctx)
+		if id == lp.Self {
+			lp.HandOver(ctx)
 			return true, nil
 		}
 		if err := x.remove(ctx, g, id); err != nil {
@@ -96,7 +96,7 @@ func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group
 		return ""
 	}
 	for _, r := range step.Replicas {
-		if id := serverID(g, r); r.Role == Voter && id != lp.self && !superseded(r, s) && !lp.group.CaughtUp(id) {
+		if id := serverID(g, r); r.Role == Voter && id != lp.Self && !superseded(r, s) && !lp.Raft.CaughtUp(id) {
 			return fmt.Sprintf("member %s stays until %s is up to date", step.Replica.Member, r.Member)
 		}
 	}
@@ -111,16 +111,16 @@ func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group
 // the group. If the table update fails, the replica is added again with its data.
 func (x *replicaExchange) remove(ctx context.Context, g *Group, id replica.ServerID) error {
 	lp := x.loop
-	if _, there := lp.members()[id]; !there {
+	if _, there := lp.Members()[id]; !there {
 		return nil
 	}
 	if err := lp.member.agree(ctx); err != nil {
 		return err
 	}
-	if now, ok := lp.control.State().Group(g.ID); !ok || now.Version != g.Version {
+	if now, ok := lp.Control.State().Group(g.ID); !ok || now.Version != g.Version {
 		return errOpen
 	}
-	return lp.group.Remove(ctx, id)
+	return lp.Raft.Remove(ctx, id)
 }
 
 // without returns the step that removes a replica.
@@ -154,10 +154,10 @@ func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.Serve
 		return nil
 	}
 	x.asked = now
-	if its, err := lp.replica.askSurvey(ctx, r.Member); err == nil && its.Snapshots[lp.id].Done > x.done {
-		x.done, x.nearer = its.Snapshots[lp.id].Done, now
+	if its, err := lp.replica.askSurvey(ctx, r.Member); err == nil && its.Snapshots[lp.ID].Done > x.done {
+		x.done, x.nearer = its.Snapshots[lp.ID].Done, now
 	}
-	for _, m := range lp.group.Status().Members {
+	for _, m := range lp.Raft.Status().Members {
 		if m.ID == id && m.Heard >= 0 {
 			if m.Lag < x.lag {
 				x.nearer = now
@@ -169,10 +169,10 @@ func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.Serve
 		return nil
 	}
 	x.learner = Replica{}
-	return x.passOver(ctx, r, fmt.Sprintf("its copy of group %d got no nearer for %v", lp.id, stallTime))
+	return x.passOver(ctx, r, fmt.Sprintf("its copy of group %d got no nearer for %v", lp.ID, stallTime))
 }
 
 func (x *replicaExchange) passOver(ctx context.Context, r Replica, problem string) error {
-	x.loop.log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
+	x.loop.Log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
 	return x.loop.member.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: x.loop.cfg.Wall().Unix(), Problem: problem}})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -13,7 +14,7 @@ import (
 // leaderLoop does the periodic work of a group's leader during one term. Only the replica's leader
 // goroutine uses it (see groupReplica.run), so it needs no lock. The exception is exchange.waits.
 type leaderLoop struct {
-	*raftGroup
+	*group.Group
 	l        *leadership
 	cfg      *NodeConfig
 	security *memberSecurity
@@ -52,7 +53,6 @@ type leaderReplica interface {
 	parkAbsent(ctx context.Context, l *leadership) error
 	feedSinks(l *leadership)
 	updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress)
-	inspect(ctx context.Context, fn func()) error
 	weights(ctx context.Context, l *leadership) map[space.PartitionID]control.Weight
 	askCapacity(ctx context.Context, m MemberID, need capacityRequest) (refusal string, err error)
 	askSurvey(ctx context.Context, m MemberID) (memberSurvey, error)
@@ -61,7 +61,7 @@ type leaderReplica interface {
 // newLeaderLoop returns the loop for a new term.
 func (h *groupReplica) newLeaderLoop(l *leadership) *leaderLoop {
 	lp := &leaderLoop{
-		raftGroup: &h.raftGroup, l: l, cfg: &h.n.cfg, security: &h.n.security, member: h.n, replica: h,
+		Group: &h.Group, l: l, cfg: &h.n.cfg, security: &h.n.security, member: h.n, replica: h,
 		archiver: &h.archiver, evictor: &h.n.evictor, verifier: &h.verifier,
 	}
 	lp.exchange.loop = lp
@@ -92,8 +92,8 @@ func (lp *leaderLoop) round(ctx context.Context) {
 		{"partitions", lp.regroup}, {"definitions", lp.define}, {"expiry", lp.expire}, {"time of day", lp.syncWallClock}, {"rights", lp.reviewWaiters},
 		{"waiters", lp.parkAbsent}, {"trim", lp.trimLogs}, {"memory", lp.evict}, {"members", lp.align}, {"refill", lp.refill},
 	} {
-		if err := duty.do(ctx); err != nil && lp.lead.Load() == lp.l && lp.ctx.Err() == nil {
-			lp.log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)
+		if err := duty.do(ctx); err != nil && lp.Leadership() == lp.l.Leadership && lp.Ctx.Err() == nil {
+			lp.Log.Debug("a duty of the leader is put off", "duty", duty.what, "err", err)
 		}
 	}
 }
@@ -101,20 +101,20 @@ func (lp *leaderLoop) round(ctx context.Context) {
 // expire ticks the partitions that need it. A tick removes expired entries and deduplication records,
 // and advances index builds.
 func (lp *leaderLoop) expire(ctx context.Context) error {
-	var due []systemCommand
-	err := lp.group.Inspect(ctx, func() {
-		for id, p := range lp.fsm.all() {
+	var due []group.SystemCommand
+	err := lp.Raft.Inspect(ctx, func() {
+		for id, p := range lp.FSM.All() {
 			d := p.NextDeadline()
 			leased := d != space.Never
-			if p.Building() || leased && d <= lp.l.now(id) || lp.rounds%clockEvery == 0 && (leased || p.Status().Answers > 0) {
-				due = append(due, systemCommand{id, space.TickCommand()})
+			if p.Building() || leased && d <= lp.l.Now(id) || lp.rounds%clockEvery == 0 && (leased || p.Status().Answers > 0) {
+				due = append(due, group.SystemCommand{Partition: id, Command: space.TickCommand()})
 			}
 		}
 	})
 	if err != nil {
 		return err
 	}
-	return lp.proposeSystem(ctx, lp.l, due)
+	return lp.l.ProposeSystem(ctx, due)
 }
 
 // regroup picks up partitions that have come or gone, and drops what was cached about the previous set.
@@ -132,9 +132,9 @@ func (lp *leaderLoop) parkAbsent(ctx context.Context) error { return lp.replica.
 
 func (lp *leaderLoop) evict(ctx context.Context) error {
 	lp.evictor.check()
-	return lp.archiver.evict(ctx, lp.l)
+	return lp.archiver.evict(ctx, lp.l.Leadership)
 }
 
 func (lp *leaderLoop) refill(ctx context.Context) error {
-	return lp.archiver.refill(ctx, lp.l, lp.rounds)
+	return lp.archiver.refill(ctx, lp.l.Leadership, lp.rounds)
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -20,7 +21,7 @@ const (
 // checked, and since when.
 type rightsReview struct {
 	edition uint64
-	carries *map[space.PartitionID]*hostedPartition
+	carries *map[space.PartitionID]*group.Hosted
 	since   time.Time
 }
 
@@ -45,15 +46,15 @@ func (lp *leaderLoop) reviewWaiters(ctx context.Context) error {
 
 func (lp *leaderLoop) dismissRefused(ctx context.Context) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
-	err := lp.replica.inspect(ctx, func() {
-		for id, p := range lp.fsm.all() {
+	err := lp.Inspect(ctx, func() {
+		for id, p := range lp.FSM.All() {
 			waiters[id] = p.Waiters()
 		}
 	})
-	dismissals := func() (commands []systemCommand) {
+	dismissals := func() (commands []group.SystemCommand) {
 		for id, all := range waiters {
 			if places := lp.security.guard.Refused(all); len(places) > 0 {
-				commands = append(commands, systemCommand{id, space.DismissCommand(places)})
+				commands = append(commands, group.SystemCommand{Partition: id, Command: space.DismissCommand(places)})
 			}
 		}
 		return commands
@@ -66,5 +67,5 @@ func (lp *leaderLoop) dismissRefused(ctx context.Context) error {
 		return err
 	}
 	lp.security.gate.Sync()
-	return lp.proposeSystem(ctx, lp.l, dismissals())
+	return lp.l.ProposeSystem(ctx, dismissals())
 }

@@ -17,11 +17,11 @@ import (
 // catches up normally. That is safe too; any other loss on its disk is left for the verifier to find.
 func (lp *leaderLoop) dismissStale(ctx context.Context, members map[replica.ServerID]bool) (done bool, err error) {
 	for id := range members {
-		if id == lp.self || !lp.group.RolledBack(id) {
+		if id == lp.Self || !lp.Raft.RolledBack(id) {
 			continue
 		}
 		mended := lp.verifier.replaceReplica(ctx, id)
-		return true, errors.Join(mended, lp.group.Remove(ctx, id))
+		return true, errors.Join(mended, lp.Raft.Remove(ctx, id))
 	}
 	return false, nil
 }

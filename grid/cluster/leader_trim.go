@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -57,8 +58,8 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 		external = lp.cfg.Sinks.Watermarks()
 	}
 	order := slices.Sorted(maps.Keys(external))
-	var commands []systemCommand
-	for _, p := range sortedPartitions(lp.fsm.all()) {
+	var commands []group.SystemCommand
+	for _, p := range group.SortedPartitions(lp.FSM.All()) {
 		trim := space.Trim{Floor: t.floor(p, now, lp.cfg.Retention, share)}
 		if seq, ok := durable[p.ID()]; ok {
 			trim.Watermarks = []space.Watermark{{Sink: space.StoreSink, Seq: seq}}
@@ -72,12 +73,12 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 		if trim.Floor <= old.Floor && slices.Equal(trim.Watermarks, old.Watermarks) {
 			continue
 		}
-		trim.Scopes = scopesOf(lp.control.State(), p, &trim)
+		trim.Scopes = scopesOf(lp.Control.State(), p, &trim)
 		t.told[p.ID()] = trim
-		commands = append(commands, systemCommand{p.ID(), space.TrimCommand(trim)})
+		commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.TrimCommand(trim)})
 	}
-	lp.replica.updateBackpressure(t, t.requiredSinks(lp.control.State()))
-	if err := lp.proposeSystem(ctx, lp.l, commands); err != nil {
+	lp.replica.updateBackpressure(t, t.requiredSinks(lp.Control.State()))
+	if err := lp.l.ProposeSystem(ctx, commands); err != nil {
 		t.told = map[space.PartitionID]space.Trim{}
 		return err
 	}
@@ -86,7 +87,7 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 
 // floor returns the change up to which retention allows a changelog to be trimmed. It ignores sinks;
 // Apply protects the changes that they still need.
-func (t *changelogTrimmer) floor(p *hostedPartition, now time.Time, keep time.Duration, share int64) space.Seq {
+func (t *changelogTrimmer) floor(p *group.Hosted, now time.Time, keep time.Duration, share int64) space.Seq {
 	log := p.Changelog()
 	last := log.Last()
 	marks := t.marks[p.ID()]
@@ -114,7 +115,7 @@ func (n *localNode) logShare() int64 {
 	count := 0
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			count += len(h.fsm.all())
+			count += len(h.FSM.All())
 		}
 	}
 	return n.cfg.RetentionBytes / int64(max(count, 1))
@@ -139,7 +140,7 @@ func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.S
 		}
 	}
 	voters := 0
-	for _, m := range lp.group.Status().Members {
+	for _, m := range lp.Raft.Status().Members {
 		if !m.Voter {
 			continue
 		}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
@@ -348,28 +347,4 @@ func (ps *peerServer) logExcluded() {
 		case <-ps.ctx.Done():
 		}
 	}
-}
-
-// haltState stops a state machine at the first log entry that it cannot decode.
-type haltState struct {
-	err    error
-	halted atomic.Bool // err is set; for other goroutines
-	end    func(error) // called once
-}
-
-func (h *haltState) halt(err error) {
-	if !errors.Is(err, ErrTooNew) {
-		err = fmt.Errorf("%w: %w", ErrTooNew, err)
-	}
-	h.haltFor(err)
-}
-
-// haltFor is halt for any reason.
-func (h *haltState) haltFor(err error) {
-	if h.err != nil {
-		return
-	}
-	h.err = err
-	h.halted.Store(true)
-	h.end(err)
 }

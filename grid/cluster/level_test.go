@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -155,7 +156,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 		for _, n := range g.nodes {
 			g.eventually("the partitions know the space", func() bool {
 				for _, group := range n.control.State().Groups {
-					for _, p := range n.replicaOf(group.ID).fsm.all() {
+					for _, p := range n.replicaOf(group.ID).FSM.All() {
 						defs := p.Definitions()
 						if last := defs[len(defs)-1]; last.ID != reply.Space || !bytes.Equal(last.Extra, create.Definition.Extra) {
 							return false
@@ -180,10 +181,10 @@ func (g *rig) levels(want space.Level) bool {
 		}
 		for _, group := range n.control.State().Groups {
 			h := n.replicaOf(group.ID)
-			if h == nil || h.fsm.loading.Load() {
+			if h == nil || h.FSM.Loading.Load() {
 				return false
 			}
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				if p.Level() != want {
 					return false
 				}
@@ -330,7 +331,7 @@ func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 		h := n.replicaOf(1)
 		garbage := func() {
 			done := make(chan struct{})
-			h.group.Submit(appendCommand(nil, 0, 0, []byte{9}), func([]byte, error) { close(done) })
+			h.Raft.Submit(group.AppendCommand(nil, 0, 0, []byte{9}), func([]byte, error) { close(done) })
 			<-done
 		}
 		garbage()
@@ -346,10 +347,10 @@ func TestReplicaEndsAtWhatItCannotRead(t *testing.T) {
 		if err := ended.Load(); err == nil || !errors.Is(*err, ErrTooNew) {
 			t.Fatal("the member goes on")
 		}
-		before := h.fsm.partition(1).Clock()
-		h.group.Submit(appendCommand(nil, 1, before+1, new(space.TickCommand()).Append(nil)), func([]byte, error) {})
+		before := h.FSM.Partition(1).Clock()
+		h.Raft.Submit(group.AppendCommand(nil, 1, before+1, new(space.TickCommand()).Append(nil)), func([]byte, error) {})
 		synctest.Wait()
-		if _, err := h.fsm.Image(); h.fsm.partition(1).Clock() != before || err == nil {
+		if _, err := h.FSM.Image(); h.FSM.Partition(1).Clock() != before || err == nil {
 			t.Errorf("something was applied or kept after it: %v", err)
 		}
 	})

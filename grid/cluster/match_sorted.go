@@ -19,9 +19,9 @@ func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match)
 		before := len(ticked)
 		for i := 0; l != nil && i < len(m.Entries); i++ {
 			e := &m.Entries[i]
-			if id := state.PartitionOf(q.Space, e.Key); e.Deadline != space.Never && !ticked[id] && h.fsm.partition(id) != nil && past(e, l.now(id)) {
+			if id := state.PartitionOf(q.Space, e.Key); e.Deadline != space.Never && !ticked[id] && h.FSM.Partition(id) != nil && past(e, l.Now(id)) {
 				ticked[id] = true
-				if err := h.tick(ctx, l, id); err != nil {
+				if err := l.Tick(ctx, id); err != nil {
 					return Matched{}, err
 				}
 			}
@@ -45,8 +45,8 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 			return Matched{}, err
 		}
 		code, gone := space.OK, false
-		err := h.group.Inspect(ctx, func() {
-			switch p := h.fsm.partition(id); {
+		err := h.Raft.Inspect(ctx, func() {
+			switch p := h.FSM.Partition(id); {
 			case p == nil:
 				gone = true
 			case q.Whole && p.ArchivesSpace(q.Space):
@@ -57,9 +57,9 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 		})
 		switch {
 		case err != nil:
-			return Matched{}, h.closing(err)
+			return Matched{}, h.Closing(err)
 		case gone:
-			return Matched{}, &NotLeaderError{Group: h.id}
+			return Matched{}, &NotLeaderError{Group: h.ID}
 		case code != space.OK:
 			return Matched{Code: code}, nil
 		}

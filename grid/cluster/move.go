@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
@@ -52,9 +53,9 @@ type partitionMover struct {
 // run advances moves whenever the control state or a role changes, until the group is closed.
 func (m *partitionMover) run() {
 	h := m.h
-	for wait := moveAgain; h.ctx.Err() == nil; {
+	for wait := moveAgain; h.Ctx.Err() == nil; {
 		states, roles := h.n.states.Changed(), h.n.roles.Changed()
-		if h.fsm.moves.frozen.Load() != nil {
+		if h.FSM.Frozen() != nil {
 			h.hub.replaced() // its subscribers leave once the table names the target
 		}
 		var again <-chan time.Time
@@ -67,7 +68,7 @@ func (m *partitionMover) run() {
 			}
 		}
 		select {
-		case <-h.ctx.Done():
+		case <-h.Ctx.Done():
 		case <-states:
 		case <-roles:
 		case <-m.wake:
@@ -85,11 +86,11 @@ func logStep(log *slog.Logger, mv control.PartitionMove, step string) {
 var errStep = errors.New("cluster: the move does not stand where its step takes it to")
 
 // propose proposes a step to this group's log and waits until it is applied.
-func (m *partitionMover) propose(ctx context.Context, l *leadership, step *moveStep) error {
+func (m *partitionMover) propose(ctx context.Context, l *leadership, step *group.MoveStep) error {
 	ctx, cancel := context.WithTimeout(ctx, takeOverTime)
 	defer cancel()
-	out := m.h.propose(ctx, l, []Submission{{Partition: groupItself, Command: step.encode()}})[0]
-	if out.Err == nil && out.Reply[0] != stepDone {
+	out := l.Propose(ctx, []Submission{{Partition: group.Itself, Command: step.Encode()}})[0]
+	if out.Err == nil && out.Reply[0] != group.StepDone {
 		return errStep
 	}
 	return out.Err
@@ -97,22 +98,22 @@ func (m *partitionMover) propose(ctx context.Context, l *leadership, step *moveS
 
 // resume thaws or adopts a frozen partition, so that it serves again. This works like a leader
 // change: the clock resumes, the epoch increases, and leases catch up.
-func (m *partitionMover) resume(l *leadership, kind stepKind, p *frozenPartition) error {
+func (m *partitionMover) resume(l *leadership, kind group.StepKind, p *group.Frozen) error {
 	h := m.h
 	now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
-	step, due := &moveStep{kind: kind, move: p.move, wall: wall}, p.clock
-	if p.leased {
-		due = h.n.clocks.due(p.Partition, p.clock, space.Time(wall-p.epochInfo.Load().wall), now)
+	step, due := &group.MoveStep{Kind: kind, Move: p.Move, Wall: wall}, p.StoppedAt
+	if p.HasLeases {
+		due = h.n.clocks.due(p.Partition, p.StoppedAt, space.Time(wall-p.EpochInfo().Wall), now)
 	}
-	step.clock = due
-	l.setClock(p.ID(), due, now)
-	return m.propose(h.ctx, l, step)
+	step.Clock = due
+	l.SetClock(p.ID(), due, now)
+	return m.propose(h.Ctx, l, step)
 }
 
 // regrouped runs on the apply goroutine after a step of a move has been applied.
 func (h *groupReplica) regrouped(p space.PartitionID) {
 	wake.Signal(h.mover.wake)
-	if !h.opened.Load() {
+	if !h.Opened.Load() {
 		return // openReplica attaches
 	}
 	h.offerToStore(false)
@@ -123,14 +124,14 @@ func (h *groupReplica) regrouped(p space.PartitionID) {
 
 // regroup is the leader task that updates a leadership after partitions have arrived or left.
 func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
-	if l.partitions == h.fsm.partitions.Load() {
+	if l.partitions == h.FSM.PartitionSet() {
 		return nil
 	}
-	return h.group.Inspect(ctx, func() {
-		l.partitions = h.fsm.partitions.Load()
+	return h.Raft.Inspect(ctx, func() {
+		l.partitions = h.FSM.PartitionSet()
 		for id, p := range *l.partitions {
-			if _, has := (*l.bases.Load())[id]; !has { // it arrived through a step proposed in an earlier term
-				l.setClock(id, p.Clock(), time.Now())
+			if _, has := (*l.Bases.Load())[id]; !has { // it arrived through a step proposed in an earlier term
+				l.SetClock(id, p.Clock(), time.Now())
 			}
 		}
 		l.direct.Store(h.directState(l))
@@ -139,12 +140,12 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 
 // current returns a partition if this group has its newest state, even if it is frozen. Otherwise
 // it returns nil.
-func (h *groupReplica) current(id space.PartitionID) *hostedPartition {
-	if p := h.fsm.partition(id); p != nil {
+func (h *groupReplica) current(id space.PartitionID) *group.Hosted {
+	if p := h.FSM.Partition(id); p != nil {
 		return p
 	}
-	if table := h.n.control.State().Table; int(id) < len(table) && table[id] == h.id {
-		return h.fsm.partitionOrFrozen(id)
+	if table := h.n.control.State().Table; int(id) < len(table) && table[id] == h.ID {
+		return h.FSM.PartitionOrFrozen(id)
 	}
 	return nil
 }
@@ -156,6 +157,6 @@ func (n *localNode) hasCopy(g GroupID, id space.PartitionID) bool {
 		return false
 	}
 	// Adoption adds the partition before it clears the sealed copy, so reading in this order cannot miss both.
-	sealed := h.fsm.moves.sealed.Load()
-	return sealed != nil && sealed.ID() == id || h.fsm.partition(id) != nil
+	sealed := h.FSM.Sealed()
+	return sealed != nil && sealed.ID() == id || h.FSM.Partition(id) != nil
 }

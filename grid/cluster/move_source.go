@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -39,14 +40,14 @@ const (
 // send runs the remaining steps of a move out of this group.
 func (m *partitionMover) send(l *leadership) error {
 	h := m.h
-	frozen := h.fsm.moves.frozen.Load()
+	frozen := h.FSM.Frozen()
 	s := h.n.control.State()
-	if frozen != nil && control.MoveIsOver(s, frozen.move) {
-		h.log.Info("a frozen partition serves again", "partition", frozen.ID())
-		return m.resume(l, stepThaw, frozen)
+	if frozen != nil && control.MoveIsOver(s, frozen.Move) {
+		h.Log.Info("a frozen partition serves again", "partition", frozen.ID())
+		return m.resume(l, group.StepThaw, frozen)
 	}
-	mv, ok := control.ScaleOf(s).MoveOf(h.id)
-	if !ok || mv.From != h.id || frozen != nil && frozen.move != mv.ID {
+	mv, ok := control.ScaleOf(s).MoveOf(h.ID)
+	if !ok || mv.From != h.ID || frozen != nil && frozen.Move != mv.ID {
 		return nil
 	}
 	d := &outgoingMove{m: m, h: h, l: l, mv: mv}
@@ -63,10 +64,10 @@ func (m *partitionMover) send(l *leadership) error {
 	case h.serving() != l:
 		return nil
 	case err != nil:
-		h.log.Warn("the move of a partition is given up", "partition", mv.Partition, "to", mv.To, "err", err)
-		return h.n.decideOrFail(h.ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
+		h.Log.Warn("the move of a partition is given up", "partition", mv.Partition, "to", mv.To, "err", err)
+		return h.n.decideOrFail(h.Ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
 	}
-	return d.decide(frozen.seq)
+	return d.decide(frozen.Seq)
 }
 
 // outgoingMove is the state of one leader's work on one move.
@@ -76,7 +77,7 @@ type outgoingMove struct {
 	l  *leadership
 	mv control.PartitionMove
 
-	tap    *commandTap
+	tap    *group.CommandTap
 	offset uint64   // of the next byte of the copy
 	paced  bool     // the bytes count against the copy rate
 	job    pace.Job // yields to requests between parts
@@ -84,30 +85,30 @@ type outgoingMove struct {
 
 func (d *outgoingMove) did(step string) {
 	d.m.progress.reach(step)
-	logStep(d.h.log, d.mv, step)
+	logStep(d.h.Log, d.mv, step)
 }
 
 // copy runs the steps from begin to seal, and returns the frozen partition.
-func (d *outgoingMove) copy() (*frozenPartition, error) {
+func (d *outgoingMove) copy() (*group.Frozen, error) {
 	h := d.h
-	if d.m.tried == [2]uint64{d.mv.ID, d.l.term} {
+	if d.m.tried == [2]uint64{d.mv.ID, d.l.Term} {
 		return nil, errors.New("its copy has failed") // and the abort has not reached the control group
 	}
-	d.m.tried = [2]uint64{d.mv.ID, d.l.term}
+	d.m.tried = [2]uint64{d.mv.ID, d.l.Term}
 	if err := d.prepare(); err != nil {
 		return nil, err
 	}
-	d.tap = &commandTap{partition: d.mv.Partition}
-	defer h.fsm.moves.tap.Store(nil)
+	d.tap = &group.CommandTap{Partition: d.mv.Partition}
+	defer h.FSM.SetTap(nil)
 	var img *space.Image
-	err := d.look(func(p *hostedPartition) {
+	err := d.look(func(p *group.Hosted) {
 		img = p.Image()
-		h.fsm.moves.tap.Store(d.tap)
+		h.FSM.SetTap(d.tap)
 	})
 	if err != nil {
 		return nil, err
 	}
-	d.paced, d.job = true, pace.Spare(copyPatience, d.tap.fills)
+	d.paced, d.job = true, pace.Spare(copyPatience, d.tap.Fills)
 	w := bufio.NewWriterSize(d, partBytes)
 	if err := cmp.Or(img.Export(w), w.Flush()); err != nil {
 		return nil, err
@@ -126,10 +127,10 @@ func (d *outgoingMove) copy() (*frozenPartition, error) {
 }
 
 // look runs fn on the partition between two commands.
-func (d *outgoingMove) look(fn func(*hostedPartition)) error {
+func (d *outgoingMove) look(fn func(*group.Hosted)) error {
 	gone := errStep
-	err := d.h.cut(d.h.ctx, func() {
-		if p := d.h.fsm.partition(d.mv.Partition); p != nil {
+	err := d.h.Cut(d.h.Ctx, func() {
+		if p := d.h.FSM.Partition(d.mv.Partition); p != nil {
 			gone = nil
 			fn(p)
 		}
@@ -142,7 +143,7 @@ func (d *outgoingMove) prepare() error {
 	h, s := d.h, d.h.n.control.State()
 	var st space.Status
 	spilled := false
-	if err := d.look(func(p *hostedPartition) { st, spilled = p.Status(), p.spilled() }); err != nil {
+	if err := d.look(func(p *group.Hosted) { st, spilled = p.Status(), p.Spilled() }); err != nil {
 		return err
 	}
 	if spilled {
@@ -159,7 +160,7 @@ func (d *outgoingMove) prepare() error {
 			need.Bytes, need.Store = st.Bytes+st.LogBytes, h.n.cfg.Store != nil
 		}
 		for _, r := range g.Replicas {
-			lack, err := askMember[string](h.ctx, h.n, r.Member, rpc.CallRoom, need)
+			lack, err := askMember[string](h.Ctx, h.n, r.Member, rpc.CallRoom, need)
 			if err != nil {
 				return fmt.Errorf("member %s does not answer: %w", r.Member, rpc.WithoutDoubt(err))
 			}
@@ -172,15 +173,10 @@ func (d *outgoingMove) prepare() error {
 	return nil
 }
 
-// spilled reports whether the partition has more changes spilled to disk than a copy should carry.
-func (c *hostedPartition) spilled() bool {
-	return c.Changelog().Bytes()-c.Changelog().Memory() > maxTapBytes
-}
-
 // Write sends the next bytes of the copy, and returns when the target's log has them.
 func (d *outgoingMove) Write(b []byte) (int, error) {
 	for part := range slices.Chunk(b, partBytes) {
-		if err := d.put(&moveStep{kind: stepPart, data: part}); err != nil {
+		if err := d.put(&group.MoveStep{Kind: group.StepPart, Data: part}); err != nil {
 			return 0, err
 		}
 		d.job.Step()
@@ -188,24 +184,24 @@ func (d *outgoingMove) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (d *outgoingMove) put(step *moveStep) error {
-	step.move, step.partition, step.attempt, step.offset = d.mv.ID, d.mv.Partition, d.l.term, d.offset
+func (d *outgoingMove) put(step *group.MoveStep) error {
+	step.Move, step.Partition, step.Attempt, step.Offset = d.mv.ID, d.mv.Partition, d.l.Term, d.offset
 	patience := targetTime
-	if d.h.fsm.moves.frozen.Load() != nil {
+	if d.h.FSM.Frozen() != nil {
 		patience = frozenTime
 	}
 	if _, err := d.ask(patience, &arrivalRequest{step: step, paced: d.paced}); err != nil {
 		return err
 	}
-	d.offset += uint64(len(step.data))
-	d.m.progress.advance(int64(len(step.data)))
+	d.offset += uint64(len(step.Data))
+	d.m.progress.advance(int64(len(step.Data)))
 	return nil
 }
 
 // catchUp sends buffered commands until the backlog is small.
 func (d *outgoingMove) catchUp() error {
 	for range catchUpRounds {
-		b, err := d.tap.take()
+		b, err := d.tap.Take()
 		if err == nil {
 			_, err = d.Write(b)
 		}
@@ -213,13 +209,13 @@ func (d *outgoingMove) catchUp() error {
 			return err
 		}
 	}
-	return errOutrun
+	return group.ErrOutrun
 }
 
 // compare checks that both groups compute the same digest of the partition at the same command.
 func (d *outgoingMove) compare() error {
 	h, p := d.h, d.mv.Partition
-	ctx, cancel := context.WithTimeout(h.ctx, verifyTime)
+	ctx, cancel := context.WithTimeout(h.Ctx, verifyTime)
 	defer cancel()
 	select {
 	case h.verifier.slot <- struct{}{}: // a concurrent verification's mark would replace this one
@@ -228,10 +224,10 @@ func (d *outgoingMove) compare() error {
 	}
 	for range compareTries {
 		mark := rand.Uint64() | 1
-		if err := h.proposeSystem(ctx, d.l, []systemCommand{{p, space.DigestCommand(mark)}}); err != nil {
+		if err := d.l.ProposeSystem(ctx, []group.SystemCommand{{Partition: p, Command: space.DigestCommand(mark)}}); err != nil {
 			return err
 		}
-		ours, known := h.verifier.digests.wait(ctx, p, mark)
+		ours, known := h.verifier.digests.Wait(ctx, p, mark)
 		if err := d.catchUp(); err != nil {
 			return err
 		}
@@ -244,7 +240,7 @@ func (d *outgoingMove) compare() error {
 		case bytes.Equal(theirs.Digest, ours.State[:]):
 			return nil
 		default:
-			h.log.Error("the copy of a partition differs from it", "partition", p, "seq", ours.Seq)
+			h.Log.Error("the copy of a partition differs from it", "partition", p, "seq", ours.Seq)
 			return errors.New("the copy differs from the partition (spacegrid status --verify compares its replicas)")
 		}
 	}
@@ -252,11 +248,11 @@ func (d *outgoingMove) compare() error {
 }
 
 // freeze stops the partition and seals its copy.
-func (d *outgoingMove) freeze() (*frozenPartition, error) {
+func (d *outgoingMove) freeze() (*group.Frozen, error) {
 	h := d.h
 	// Check that the control group is available. Without it, a frozen partition could neither move
 	// nor thaw.
-	if err := h.n.router.Agree(h.ctx); err != nil {
+	if err := h.n.router.Agree(h.Ctx); err != nil {
 		return nil, err
 	}
 	if err := d.catchUp(); err != nil {
@@ -265,13 +261,13 @@ func (d *outgoingMove) freeze() (*frozenPartition, error) {
 	if _, err := d.ask(targetTime, &arrivalRequest{}); err != nil {
 		return nil, err
 	}
-	err := d.m.propose(h.ctx, d.l, &moveStep{kind: stepFreeze, move: d.mv.ID, partition: d.mv.Partition, clock: d.l.now(d.mv.Partition)})
-	frozen := h.fsm.moves.frozen.Load()
+	err := d.m.propose(h.Ctx, d.l, &group.MoveStep{Kind: group.StepFreeze, Move: d.mv.ID, Partition: d.mv.Partition, Clock: d.l.Now(d.mv.Partition)})
+	frozen := h.FSM.Frozen()
 	if err != nil || frozen == nil {
 		return nil, cmp.Or(err, errStep)
 	}
 	d.did(scale.StepFreeze)
-	last, err := d.tap.take()
+	last, err := d.tap.Take()
 	if err != nil {
 		return nil, err
 	}
@@ -279,7 +275,7 @@ func (d *outgoingMove) freeze() (*frozenPartition, error) {
 	if _, err := d.Write(last[:cut]); err != nil {
 		return nil, err
 	}
-	if err := d.put(&moveStep{kind: stepSeal, data: last[cut:], seq: frozen.seq, clock: frozen.clock}); err != nil {
+	if err := d.put(&group.MoveStep{Kind: group.StepSeal, Data: last[cut:], Seq: frozen.Seq, Clock: frozen.StoppedAt}); err != nil {
 		return nil, err
 	}
 	d.did(scale.StepSeal)
@@ -299,7 +295,7 @@ func (d *outgoingMove) sealed() error {
 // entry is committed with the next entry, and the partition stays frozen until the target's leader
 // has learned it.
 func (d *outgoingMove) decide(seq space.Seq) error {
-	ctx, cancel := context.WithTimeout(d.h.ctx, targetTime)
+	ctx, cancel := context.WithTimeout(d.h.Ctx, targetTime)
 	defer cancel()
 	c := &control.DecideMove{ID: d.mv.ID, Seq: seq}
 	if reply, err := d.h.n.decideOnce(ctx, EncodeCommand(c)); err != nil || reply.Code != OK {
@@ -320,18 +316,18 @@ func (d *outgoingMove) finish() error {
 	if a.Lacks != "" {
 		return errors.New(a.Lacks)
 	}
-	if err := d.m.propose(h.ctx, d.l, &moveStep{kind: stepDrop, move: d.mv.ID}); err != nil {
+	if err := d.m.propose(h.Ctx, d.l, &group.MoveStep{Kind: group.StepDrop, Move: d.mv.ID}); err != nil {
 		return err
 	}
 	d.did(scale.StepDrop)
-	return h.n.decideOrFail(h.ctx, &control.FinishMove{ID: d.mv.ID})
+	return h.n.decideOrFail(h.Ctx, &control.FinishMove{ID: d.mv.ID})
 }
 
 // ask sends a request to the target's leader, and retries until it is answered or patience runs
 // out.
 func (d *outgoingMove) ask(patience time.Duration, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := d.h
-	ctx, cancel := context.WithTimeout(h.ctx, patience)
+	ctx, cancel := context.WithTimeout(h.Ctx, patience)
 	defer cancel()
 	q.group, q.move = d.mv.To, d.mv.ID
 	body := q.encode()

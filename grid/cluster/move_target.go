@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
@@ -14,10 +15,10 @@ import (
 type arrivalRequest struct {
 	group GroupID
 	move  uint64
-	mark  uint64    // requests the copy's digest at this mark
-	kept  bool      // asks what the target still lacks before the source may drop the partition
-	paced bool      // the step is subject to the copy rate
-	step  *moveStep // a part or the seal, to be proposed; may be nil
+	mark  uint64          // requests the copy's digest at this mark
+	kept  bool            // asks what the target still lacks before the source may drop the partition
+	paced bool            // the step is subject to the copy rate
+	step  *group.MoveStep // a part or the seal, to be proposed; may be nil
 }
 
 // arrivalResponse is the status of a move in the target.
@@ -37,7 +38,7 @@ func (q *arrivalRequest) encode() []byte {
 	if q.step == nil {
 		return e.B
 	}
-	return append(e.B, q.step.encode()...)
+	return append(e.B, q.step.Encode()...)
 }
 
 func decodeArrival(b []byte) (q *arrivalRequest, err error) {
@@ -48,7 +49,7 @@ func decodeArrival(b []byte) (q *arrivalRequest, err error) {
 	if !d.More() {
 		return q, d.Err
 	}
-	if q.step, err = decodeMoveStep(d.B); err == nil && (q.step.move != q.move || q.step.kind != stepPart && q.step.kind != stepSeal) {
+	if q.step, err = group.DecodeMoveStep(d.B); err == nil && (q.step.Move != q.move || q.step.Kind != group.StepPart && q.step.Kind != group.StepSeal) {
 		err = errStep
 	}
 	return q, err
@@ -61,8 +62,8 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 		return a, err
 	}
 	s := h.n.control.State()
-	mv, ok := control.ScaleOf(s).MoveOf(h.id)
-	if !ok || mv.ID != q.move || mv.To != h.id || !h.approved() {
+	mv, ok := control.ScaleOf(s).MoveOf(h.ID)
+	if !ok || mv.ID != q.move || mv.To != h.ID || !h.Approved() {
 		return a, errStep
 	}
 	switch {
@@ -71,14 +72,14 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 	case q.mark != 0:
 		ctx, cancel := context.WithTimeout(ctx, verifyTime/2)
 		defer cancel()
-		if digest, known := h.verifier.digests.wait(ctx, mv.Partition, q.mark); known {
+		if digest, known := h.verifier.digests.Wait(ctx, mv.Partition, q.mark); known {
 			a.Digest = digest.State[:]
 		}
 	case q.kept:
 		a.Lacks = m.lacks(ctx, s, mv)
 	}
-	sealed := h.fsm.moves.sealed.Load()
-	a.Sealed = sealed != nil && sealed.move == mv.ID
+	sealed := h.FSM.Sealed()
+	a.Sealed = sealed != nil && sealed.Move == mv.ID
 	return a, err
 }
 
@@ -86,16 +87,16 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequest) error {
 	h := m.h
 	// The table may list voters that raft has not promoted yet.
-	if g, ok := h.n.control.State().Group(h.id); q.step.offset == 0 && ok && !h.votersPromoted(g) {
+	if g, ok := h.n.control.State().Group(h.ID); q.step.Offset == 0 && ok && !h.votersPromoted(g) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, errRaising)
 	}
-	h.n.copyThrottle.admit(ctx, len(q.step.data), q.paced)
+	h.n.copyThrottle.admit(ctx, len(q.step.Data), q.paced)
 	came := time.Now()
 	if err := m.propose(ctx, l, q.step); err != nil {
 		return err
 	}
-	if p := h.fsm.moves.sealed.Load(); p != nil {
-		h.n.clocks.readings.Store(p.ID(), clockReading{p.History(), p.clock, came})
+	if p := h.FSM.Sealed(); p != nil {
+		h.n.clocks.readings.Store(p.ID(), clockReading{p.History(), p.StoppedAt, came})
 	}
 	return nil
 }
@@ -104,9 +105,9 @@ func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequ
 // must serve here, and the stores of all available voters must have its contents.
 func (m *partitionMover) lacks(ctx context.Context, s *State, mv control.PartitionMove) string {
 	h, g := m.h, &s.Groups[mv.To-1]
-	p := h.fsm.partition(mv.Partition)
+	p := h.FSM.Partition(mv.Partition)
 	if p == nil || !mv.Decided || !control.HasMajority(s, g, "") {
-		return fmt.Sprintf("group %d does not serve it yet", h.id)
+		return fmt.Sprintf("group %d does not serve it yet", h.ID)
 	}
 	need := min(mv.Seq, p.Changelog().Last()) // lower if the group has had a cold start from the stores
 	for _, r := range g.Replicas {
@@ -123,24 +124,24 @@ func (m *partitionMover) lacks(ctx context.Context, s *State, mv control.Partiti
 // receive adopts a copy when the table names this group, and discards one whose move is over.
 func (m *partitionMover) receive(l *leadership) error {
 	h := m.h
-	c, p := h.fsm.moves.copy.Load(), h.fsm.moves.sealed.Load()
+	staged, p := h.FSM.Staged(), h.FSM.Sealed()
 	s := h.n.control.State()
-	mv, _ := control.ScaleOf(s).MoveOf(h.id)
+	mv, _ := control.ScaleOf(s).MoveOf(h.ID)
 	switch {
-	case c != nil && control.MoveIsOver(s, c.move):
-		return m.propose(h.ctx, l, &moveStep{kind: stepDiscard, move: c.move})
-	case p != nil && control.MoveIsOver(s, p.move):
-		return m.propose(h.ctx, l, &moveStep{kind: stepDiscard, move: p.move})
-	case p == nil || mv.ID != p.move || !mv.Decided:
+	case staged != 0 && control.MoveIsOver(s, staged):
+		return m.propose(h.Ctx, l, &group.MoveStep{Kind: group.StepDiscard, Move: staged})
+	case p != nil && control.MoveIsOver(s, p.Move):
+		return m.propose(h.Ctx, l, &group.MoveStep{Kind: group.StepDiscard, Move: p.Move})
+	case p == nil || mv.ID != p.Move || !mv.Decided:
 		return nil
 	}
-	if _, has := h.n.clocks.reading(p.ID()); p.leased && !has {
-		h.n.borrowReadings(h.ctx, mv.From)
+	if _, has := h.n.clocks.reading(p.ID()); p.HasLeases && !has {
+		h.n.borrowReadings(h.Ctx, mv.From)
 	}
-	if err := m.resume(l, stepAdopt, p); err != nil {
+	if err := m.resume(l, group.StepAdopt, p); err != nil {
 		return err
 	}
-	logStep(h.log, mv, scale.StepAdopt)
+	logStep(h.Log, mv, scale.StepAdopt)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
@@ -48,7 +50,7 @@ func TestACancellationAtEachStep(t *testing.T) {
 				}
 			}()
 			time.Sleep(10 * time.Millisecond)
-			if other := 3 - r.State().Table[p]; n.replicaOf(other).fsm.partition(p) != nil {
+			if other := 3 - r.State().Table[p]; n.replicaOf(other).FSM.Partition(p) != nil {
 				t.Errorf("at %s group %d serves the partition", step, other)
 			}
 			if step == scale.Steps[cancelAt.Load()] {
@@ -63,8 +65,8 @@ func TestACancellationAtEachStep(t *testing.T) {
 			if i >= slices.Index(scale.Steps, scale.StepDecide) {
 				home = 3 - home
 			}
-			has, other := n.replicaOf(home).fsm.partition(p), n.replicaOf(3-home).fsm
-			if r.State().Table[p] != home || has == nil || has.Count(id) != int(written.Load()) || other.partitionOrFrozen(p) != nil || other.moves.sealed.Load() != nil {
+			has, other := n.replicaOf(home).FSM.Partition(p), n.replicaOf(3-home).FSM
+			if r.State().Table[p] != home || has == nil || has.Count(id) != int(written.Load()) || other.PartitionOrFrozen(p) != nil || other.Sealed() != nil {
 				t.Fatalf("cancelled at %s, group %d is not alone with %d entries: %+v", step, home, written.Load(), g.scale())
 			}
 		}
@@ -99,6 +101,20 @@ func TestAStaleClientIsServedWhileAPartitionReturns(t *testing.T) {
 		}
 		if want := slices.Index(scale.Steps, scale.StepFreeze); served.Load() != int64(want) || r.State().Table[p] != home {
 			t.Errorf("asked at %d of %d steps, and the partition is in group %d", served.Load(), want, r.State().Table[p])
+		}
+	})
+}
+
+// No input makes the decoder of an arrival request panic, and valid input round-trips.
+func FuzzArrival(f *testing.F) {
+	f.Add((&arrivalRequest{group: 2, move: 5, step: &group.MoveStep{Kind: group.StepPart, Move: 5, Data: []byte("export")}}).encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		q, err := decodeArrival(b)
+		if err != nil {
+			return
+		}
+		if again, err := decodeArrival(q.encode()); err != nil || !bytes.Equal(again.encode(), q.encode()) {
+			t.Fatalf("%+v does not read again: %v", q, err)
 		}
 	})
 }

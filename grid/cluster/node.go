@@ -375,7 +375,7 @@ func (n *localNode) replicaOf(g GroupID) *groupReplica {
 	if int64(g) >= int64(len(n.groups)) {
 		return nil
 	}
-	if h := n.groups[g].Load(); h != nil && !h.quarantined.Load() {
+	if h := n.groups[g].Load(); h != nil && !h.Quarantined.Load() {
 		return h
 	}
 	return nil
@@ -439,17 +439,17 @@ func (n *localNode) leave(ended []*groupReplica) error {
 	n.persistZeros(ended)
 	var all []Unfinished
 	for _, h := range ended {
-		for id, p := range h.fsm.withFrozen() {
+		for id, p := range h.FSM.WithFrozen() {
 			if by := n.feeds.store.feeder(id); by != nil && by != h {
 				continue
 			}
-			index := h.group.Applied()
+			index := h.Raft.Applied()
 			if h.current(id) == nil {
 				index = 1 // the partition has moved, so anything its new group saves is newer
 			}
 			if txns := p.Unfinished(); txns != nil {
 				all = append(all, Unfinished{
-					Partition: id, At: space.Position{History: p.History(), Seq: p.lastLogged()},
+					Partition: id, At: space.Position{History: p.History(), Seq: p.LastLogged()},
 					Index: index, Clock: p.Clock(), Transactions: txns,
 				})
 			}
@@ -474,7 +474,7 @@ func (n *localNode) handOver() {
 	var wg sync.WaitGroup
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil && h.serving() != nil {
-			wg.Go(func() { h.handOver(ctx) })
+			wg.Go(func() { h.HandOver(ctx) })
 		}
 	}
 	if _, leads := n.cgroup.Leading(); leads {

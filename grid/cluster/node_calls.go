@@ -9,6 +9,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -279,7 +280,7 @@ func (n *localNode) report(g GroupID) []space.Watermark {
 	}
 	marks := n.cfg.Store.Watermarks()
 	var out []space.Watermark
-	for _, p := range sortedPartitions(h.fsm.all()) {
+	for _, p := range group.SortedPartitions(h.FSM.All()) {
 		// The sink id is not needed here, so the field carries the partition id.
 		out = append(out, space.Watermark{Sink: space.SinkID(p.ID()), Seq: marks[p.ID()]})
 	}

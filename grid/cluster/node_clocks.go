@@ -114,13 +114,13 @@ func (n *localNode) watchClocks() {
 		n.persistZeros(all)
 		for _, h := range all {
 			epoch := space.Epoch(0)
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				if p.Level() >= space.LevelExact {
-					epoch += p.epochInfo.Load().epoch // a newly arrived partition changes the sum too
+					epoch += p.EpochInfo().Epoch // a newly arrived partition changes the sum too
 				}
 			}
-			if was := last[h.id]; epoch != 0 && (epoch != was.epoch || time.Since(was.at) > readingAge) && n.readClocks(h.id) {
-				last[h.id] = asked{epoch, time.Now()}
+			if was := last[h.ID]; epoch != 0 && (epoch != was.epoch || time.Since(was.at) > readingAge) && n.readClocks(h.ID) {
+				last[h.ID] = asked{epoch, time.Now()}
 			}
 		}
 	}
@@ -210,9 +210,9 @@ func (n *localNode) persistZeros(all []*groupReplica) {
 	zeros := map[space.PartitionID]storedZero{}
 	maps.Copy(zeros, n.clocks.written)
 	for _, h := range all {
-		for id, p := range h.fsm.all() {
-			if level, f := p.Level(), p.epochInfo.Load(); level >= space.LevelExact && (n.feeds.store.feeder(id) == h || n.feeds.store.feeder(id) == nil) {
-				zeros[id] = storedZero{id, f.epoch, f.wall}
+		for id, p := range h.FSM.All() {
+			if level, f := p.Level(), p.EpochInfo(); level >= space.LevelExact && (n.feeds.store.feeder(id) == h || n.feeds.store.feeder(id) == nil) {
+				zeros[id] = storedZero{id, f.Epoch, f.Wall}
 			}
 		}
 	}

@@ -151,7 +151,7 @@ func (g *rig) describe() {
 		g.t.Logf("%s: %s %v", name, b, err)
 		for _, gr := range g.nodes[name].control.State().Groups {
 			if h := g.nodes[name].replicaOf(gr.ID); h != nil {
-				g.t.Logf("  group %d: %v, table %v, members %v", gr.ID, gr.Stage, gr.Replicas, h.group.Status().Members)
+				g.t.Logf("  group %d: %v, table %v, members %v", gr.ID, gr.Stage, gr.Replicas, h.Raft.Status().Members)
 			}
 		}
 	}
@@ -190,7 +190,7 @@ func (g *rig) whole() bool {
 			if h == nil || h.serving() == nil {
 				continue
 			}
-			st := h.group.Status()
+			st := h.Raft.Status()
 			if len(st.Members) != len(s.Groups[i].Replicas) {
 				return false
 			}

@@ -498,7 +498,7 @@ func TestTrimWaitsForStores(t *testing.T) {
 		for _, n := range g.nodes {
 			h := n.replicaOf(r.State().Table[at(r, "k")])
 			var st space.Status
-			if err := h.group.Inspect(t.Context(), func() { st = h.fsm.partition(at(r, "k")).Status() }); err != nil {
+			if err := h.Raft.Inspect(t.Context(), func() { st = h.FSM.Partition(at(r, "k")).Status() }); err != nil {
 				t.Fatal(err)
 			}
 			if st.Floor != held || st.Watermarks[0].Seq != held {

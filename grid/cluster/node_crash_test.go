@@ -261,7 +261,7 @@ func TestAMemberTooLongAwayTakesASnapshot(t *testing.T) {
 		for _, m := range []string{"a", "b"} {
 			for i := range g.nodes[m].groups {
 				if h := g.nodes[m].replicaOf(GroupID(i)); h != nil {
-					if err := h.group.Snapshot(t.Context()); err != nil {
+					if err := h.Raft.Snapshot(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -273,7 +273,7 @@ func TestAMemberTooLongAwayTakesASnapshot(t *testing.T) {
 		g.agree()
 		installed := false
 		for i := range g.nodes["c"].groups {
-			if h := g.nodes["c"].replicaOf(GroupID(i)); h != nil && h.group.Status().Snapshot > 1 {
+			if h := g.nodes["c"].replicaOf(GroupID(i)); h != nil && h.Raft.Status().Snapshot > 1 {
 				installed = true
 			}
 		}

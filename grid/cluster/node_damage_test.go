@@ -164,7 +164,7 @@ func testDamageTo(t *testing.T, kind string, damages []damage) {
 		for i := range n.groups {
 			if h := n.replicaOf(GroupID(i)); h != nil {
 				// There may be nothing new to take one of.
-				_ = h.group.Snapshot(t.Context())
+				_ = h.Raft.Snapshot(t.Context())
 			}
 		}
 		put("l")

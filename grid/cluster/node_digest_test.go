@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -38,8 +39,8 @@ func (g *rig) damage(member, key string, id space.ID, by byte) {
 	n := g.nodes[member]
 	h := n.replicaOf(n.control.State().Table[p])
 	synctest.Wait() // no goroutine is reading it
-	err := h.group.Inspect(g.t.Context(), func() {
-		e, code := h.fsm.partition(p).Get(id, []byte(key))
+	err := h.Raft.Inspect(g.t.Context(), func() {
+		e, code := h.FSM.Partition(p).Get(id, []byte(key))
 		if code != space.OK {
 			g.t.Fatalf("%s is not on %s: %v", key, member, code)
 		}
@@ -107,7 +108,7 @@ func TestADamagedReplicaIsReplaced(t *testing.T) {
 					found := false
 					h := g.nodes[odd].replicaOf(g.nodes[odd].control.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
 					g.eventually("the replica is begun anew", func() bool {
-						found = found || h.quarantined.Load()
+						found = found || h.Quarantined.Load()
 						if v := g.seen(odd, "k7", id); found && v != "" && v != "right" {
 							t.Fatalf("after it was found the replica says %q", v)
 						}
@@ -299,17 +300,17 @@ func TestJudge(t *testing.T) {
 		{[]byte{1, 1, 1, 2, none}, "d", false},
 		{[]byte{1, 1, 2, 2}, "", true},
 	} {
-		var opinions []voterDigest
+		var opinions []group.VoterDigest
 		for i, s := range c.states {
-			opinions = append(opinions, voterDigest{voter: replica.ServerID{Member: name(i), Incarnation: 1}, known: s != none, state: [16]byte{s}})
+			opinions = append(opinions, group.VoterDigest{Voter: replica.ServerID{Member: name(i), Incarnation: 1}, Known: s != none, State: [16]byte{s}})
 		}
-		v := judge(opinions)
+		v := group.Judge(opinions)
 		odd := ""
-		for _, id := range v.odd {
+		for _, id := range v.Odd {
 			odd += id.Member
 		}
-		if odd != c.odd || v.torn != c.torn {
-			t.Errorf("%v: odd %q, torn %v; want %q, %v", c.states, odd, v.torn, c.odd, c.torn)
+		if odd != c.odd || v.Torn != c.torn {
+			t.Errorf("%v: odd %q, torn %v; want %q, %v", c.states, odd, v.Torn, c.odd, c.torn)
 		}
 	}
 }
@@ -361,8 +362,8 @@ func TestAReplicaIsMendedWhileItsMemberIsAway(t *testing.T) {
 		g.eventually("the cluster is whole", g.whole)
 		g.agree()
 		for gid, old := range before {
-			if h := g.nodes["c"].replicaOf(gid); h.self.Incarnation <= old.Incarnation {
-				t.Errorf("group %d: %v came after %v", gid, h.self, old)
+			if h := g.nodes["c"].replicaOf(gid); h.Self.Incarnation <= old.Incarnation {
+				t.Errorf("group %d: %v came after %v", gid, h.Self, old)
 			}
 		}
 		g.crash("c")

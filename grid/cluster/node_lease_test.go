@@ -54,7 +54,7 @@ func TestALeaseThatEndedForOneEndedForAll(t *testing.T) {
 				r := n.Router()
 				id := defaultSpace(t, r)
 				kept := func(key []byte) bool {
-					_, code := n.replicaOf(1).fsm.partition(0).Get(id, key)
+					_, code := n.replicaOf(1).FSM.Partition(0).Get(id, key)
 					return code == space.OK
 				}
 				early := 0 // how often the request came before the leader's own round

@@ -44,7 +44,7 @@ func (n *localNode) openTransport() error {
 				return n.cgroup.AtTerm(term)
 			}
 			h := n.replicaOf(GroupID(group))
-			return h != nil && h.group.AtTerm(term)
+			return h != nil && h.Raft.AtTerm(term)
 		},
 	}
 	assign(&cfg.Self, string(n.name))

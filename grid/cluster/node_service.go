@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
@@ -38,7 +39,7 @@ func (n *localNode) leading(g GroupID) (*groupReplica, *leadership, error) {
 	}
 	l := h.serving()
 	if l == nil {
-		return nil, nil, h.notLeader()
+		return nil, nil, h.NotLeader()
 	}
 	return h, l, nil
 }
@@ -51,16 +52,16 @@ func (n *localNode) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	var gs []Greeting
 	// Include partitions that are being moved. Clients build commands for them now, and retry until
 	// the partition serves again.
-	greet := func(p *frozenPartition) {
+	greet := func(p *group.Frozen) {
 		if p != nil {
-			gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: p.clock})
+			gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: p.StoppedAt})
 		}
 	}
-	greet(h.fsm.moves.sealed.Load())
-	for _, p := range sortedPartitions(h.fsm.all()) {
-		gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: l.now(p.ID())})
+	greet(h.FSM.Sealed())
+	for _, p := range group.SortedPartitions(h.FSM.All()) {
+		gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: l.Now(p.ID())})
 	}
-	if p := h.fsm.moves.frozen.Load(); p != nil && h.current(p.ID()) != nil {
+	if p := h.FSM.Frozen(); p != nil && h.current(p.ID()) != nil {
 		greet(p)
 	}
 	return gs, nil
@@ -81,8 +82,8 @@ func (n *localNode) Await(ctx context.Context, g GroupID) error {
 		select {
 		case <-changed:
 		case <-timer.C:
-			return h.notLeader()
-		case <-h.ctx.Done():
+			return h.NotLeader()
+		case <-h.Ctx.Done():
 			return &NotLeaderError{Group: g}
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -114,7 +115,7 @@ func (n *localNode) Submit(ctx context.Context, g GroupID, subs []Submission) []
 	for i, sub := range subs {
 		switch err := h.admit(ctx, l, &sub, &c, until); {
 		case err == nil:
-			for id, part := range partsOf(sub.Partition, &c) {
+			for id, part := range group.PartsOf(sub.Partition, &c) {
 				h.hotKeys.Yield(ctx, id, part.Ops)
 			}
 			if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
@@ -162,9 +163,9 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 		// seen the level raised before this member has.
 		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
 	}
-	p := h.fsm.partition(sub.Partition)
+	p := h.FSM.Partition(sub.Partition)
 	if p == nil {
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	err := h.checkPressure(sub.Partition, c)
 	switch {
@@ -180,12 +181,12 @@ func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission
 	if err := h.n.evictor.admit(ctx, h, sub.Partition, c, until); err != nil {
 		return err
 	}
-	h.n.evictor.noteOps(h.id, c.Ops)
+	h.n.evictor.noteOps(h.ID, c.Ops)
 	return h.archiver.awaitMemory(ctx, sub.Partition, c, until)
 }
 
 // admitOps is the part of admit that concerns one partition. size is the command's, in bytes.
-func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPartition, c *space.Command, size int, until time.Time) error {
+func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *group.Hosted, c *space.Command, size int, until time.Time) error {
 	if first := &c.Ops[0]; first.Code == space.OpPrepare && p.Level() < space.LevelSnapshots && (first.Flags&space.FlagCommit != 0 || slices.ContainsFunc(c.Ops, isStep)) {
 		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
@@ -221,7 +222,7 @@ func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *hostedPar
 
 // checkModes applies the rules of replicated and eventual spaces. Call it after ensureAllDefined: a member has no
 // view of a space that it has not heard of.
-func (h *groupReplica) checkModes(p *hostedPartition, ops []space.Op) error {
+func (h *groupReplica) checkModes(p *group.Hosted, ops []space.Op) error {
 	last := h.n.control.State().LastSpace
 	for i := range ops {
 		if ops[i].Space <= last {
@@ -273,11 +274,11 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 			return nil, err
 		}
 	}
-	if len(gets) >= aheadLeast {
-		h.fsm.fetch(gets)
+	if len(gets) >= group.PrefetchLeast {
+		h.FSM.Prefetch(gets)
 	}
 	if len(gets) > 1 && len(n.control.State().Readers) > 0 { // so that their misses share a query
-		if err := h.archiver.misses.load(ctx, l, gets); err != nil {
+		if err := h.archiver.misses.load(ctx, l.Leadership, gets); err != nil {
 			return nil, err
 		}
 	}
@@ -286,8 +287,8 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 		if get.Observe {
 			return h.readObserved(ctx, l, get, found, began)
 		}
-		if p := h.fsm.partition(get.Partition); p != nil && len(gets) > 1 {
-			p.awaitInstall(p.Observe(nil).Installs) // the read before may have seen a command that began after the barrier
+		if p := h.FSM.Partition(get.Partition); p != nil && len(gets) > 1 {
+			p.AwaitInstall(p.Observe(nil).Installs) // the read before may have seen a command that began after the barrier
 		}
 		if get.Query != nil {
 			return h.readQueried(ctx, l, get, found)
@@ -297,13 +298,13 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 	if err != nil {
 		return nil, err
 	}
-	if err := h.foundLogged(ctx, gets, found); err != nil {
+	if err := h.FoundLogged(ctx, gets, found); err != nil {
 		return nil, err
 	}
 	if level == rpc.Tentative {
 		return found, nil
 	}
-	if err := h.confirmLead(ctx, l); err != nil {
+	if err := l.ConfirmLead(ctx); err != nil {
 		return nil, err
 	}
 	return found, nil
@@ -315,7 +316,7 @@ func (n *localNode) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Fou
 		return nil, &NotLeaderError{Group: g}
 	}
 	found, err := readSome(gets, func(get *Get, found *Found) error {
-		p := h.fsm.partition(get.Partition)
+		p := h.FSM.Partition(get.Partition)
 		if p == nil {
 			return &NotLeaderError{Group: g}
 		}
@@ -328,7 +329,7 @@ func (n *localNode) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Fou
 		return nil
 	})
 	if err == nil {
-		err = h.foundLogged(ctx, gets, found)
+		err = h.FoundLogged(ctx, gets, found)
 	}
 	if err != nil {
 		return nil, err
@@ -343,7 +344,7 @@ func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	if h == nil || n.refuseSealed() != nil {
 		return false
 	}
-	p := h.fsm.partition(get.Partition)
+	p := h.FSM.Partition(get.Partition)
 	if p == nil {
 		return false
 	}
@@ -351,7 +352,7 @@ func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	n.monitor.Usage.Read(get.Space, get.Key)
 	n.evictor.noteRead(g, get, found)
 	absent := found.Code == space.CodeNotFound && belongs(n.control.State(), p, get)
-	return (found.Code == space.OK || absent) && p.logged(found) && (get.Query == nil || p.answerAtOnce(get, found))
+	return (found.Code == space.OK || absent) && p.Logged(found) && (get.Query == nil || answerAtOnce(p, get, found))
 }
 
 // readSome looks up as many of the gets as fit in one response, and at least one.
@@ -373,13 +374,13 @@ func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 // read looks up an entry. If its lease has expired, the expiry is committed first, so that no later
 // read can see the entry again.
 func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found *Found) error {
-	p := h.fsm.partition(get.Partition)
+	p := h.FSM.Partition(get.Partition)
 	if p == nil {
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	if get.Settled {
 		changes := false
-		if err := h.inspect(ctx, func() { changes = p.AboutToChange(get.Space, get.Key) }); err != nil {
+		if err := h.Inspect(ctx, func() { changes = p.AboutToChange(get.Space, get.Key) }); err != nil {
 			return err
 		}
 		if changes {
@@ -403,8 +404,8 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 		h.archiver.recency.hit(get)
 	}
 	// An entry without a lease does not need a clock reading.
-	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.now(get.Partition)) {
-		if err := h.tick(ctx, l, get.Partition); err != nil {
+	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.Now(get.Partition)) {
+		if err := l.Tick(ctx, get.Partition); err != nil {
 			return err
 		}
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
@@ -413,9 +414,9 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 				return err
 			}
 		}
-		if found.Code == space.OK && past(&found.Entry, l.now(get.Partition)) {
+		if found.Code == space.OK && past(&found.Entry, l.Now(get.Partition)) {
 			locked := false
-			if err := h.inspect(ctx, func() { locked = p.Locked(get.Space, get.Key) }); err != nil {
+			if err := h.Inspect(ctx, func() { locked = p.Locked(get.Space, get.Key) }); err != nil {
 				return err
 			}
 			if locked {
@@ -425,25 +426,6 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 	}
 	if found.Code != space.OK {
 		found.Entry = space.Entry{}
-	}
-	return nil
-}
-
-// inspect runs fn while no command is being applied. fn must be read-only.
-func (h *groupReplica) inspect(ctx context.Context, fn func()) error {
-	if err := h.group.Inspect(ctx, fn); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
-	}
-	return nil
-}
-
-// tick advances a partition's clock to the leader's time through the log, so that a lease that has
-// expired for this leader has expired for all later leaders too.
-func (h *groupReplica) tick(ctx context.Context, l *leadership, id space.PartitionID) error {
-	if err := h.proposeSystem(ctx, l, []systemCommand{{id, space.TickCommand()}}); err != nil {
-		// The read that triggered the expiry has no effect of its own, so its outcome is not in
-		// doubt.
-		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
@@ -459,30 +441,10 @@ func anyPast(es []space.Entry, now space.Time) bool {
 // confirm waits until the state that was just read is in the log. Unless l is nil, it also verifies
 // that the read was not stale.
 func (h *groupReplica) confirm(ctx context.Context, l *leadership) error {
-	if err := h.logged(ctx); err != nil || l == nil {
+	if err := h.Logged(ctx); err != nil || l == nil {
 		return err
 	}
-	return h.confirmLead(ctx, l)
-}
-
-// confirmLead verifies with a quorum check that this replica still leads, so that the preceding
-// read was not stale.
-func (h *groupReplica) confirmLead(ctx context.Context, l *leadership) error {
-	err := h.translate(h.group.Confirm(ctx, l.term))
-	if err != nil && !rpc.Repeatable(err) {
-		return err
-	}
-	if h.quarantined.Load() {
-		return h.notLeader() // the data that was read may be corrupt
-	}
-	if err != nil {
-		// A read has no effect, so it can be retried whatever happened to the quorum check.
-		if h.serving() == nil {
-			return h.notLeader()
-		}
-		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
-	}
-	return nil
+	return l.ConfirmLead(ctx)
 }
 
 func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) (Matched, error) {
@@ -495,10 +457,10 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 	}
 	l := h.serving()
 	if level == Linearizable && l == nil {
-		return Matched{}, h.notLeader()
+		return Matched{}, h.NotLeader()
 	}
 	for _, id := range q.Partitions {
-		p := h.fsm.partition(id)
+		p := h.FSM.Partition(id)
 		if p == nil {
 			return Matched{}, &NotLeaderError{Group: g}
 		}
@@ -556,8 +518,8 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 	var seq space.Seq
 	search := func() error {
 		gone := false
-		err := h.group.Inspect(ctx, func() {
-			p := h.fsm.partition(id)
+		err := h.Raft.Inspect(ctx, func() {
+			p := h.FSM.Partition(id)
 			if p == nil {
 				gone = true
 				return
@@ -570,7 +532,7 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 			found, more, m.Code = p.Match(nil, q.Space, q.Template, q.Predicate, m.Next, want, room, q.AllowScan)
 		})
 		if err != nil || gone {
-			return fmt.Errorf("%w: the replica of group %d is closing", ErrUnavailable, h.id)
+			return fmt.Errorf("%w: the replica of group %d is closing", ErrUnavailable, h.ID)
 		}
 		return nil
 	}
@@ -578,8 +540,8 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 		return false, err
 	}
 	if l != nil {
-		if anyPast(found, l.now(id)) {
-			if err := h.tick(ctx, l, id); err != nil {
+		if anyPast(found, l.Now(id)) {
+			if err := l.Tick(ctx, id); err != nil {
 				return false, err
 			}
 			if err := search(); err != nil {
@@ -615,7 +577,7 @@ func (n *localNode) invokeOnLeader(ctx context.Context, g GroupID, call *Invocat
 	if err != nil {
 		return nil, err
 	}
-	p := h.fsm.partition(call.Partition)
+	p := h.FSM.Partition(call.Partition)
 	if p == nil {
 		return nil, &NotLeaderError{Group: g}
 	}

@@ -172,7 +172,7 @@ func (q *queue) waiting() int {
 			continue
 		}
 		count := 0
-		if h.group.Inspect(q.g.t.Context(), func() { count = h.fsm.partition(at(r, "{q}")).Status().Waiting }) == nil {
+		if h.Raft.Inspect(q.g.t.Context(), func() { count = h.FSM.Partition(at(r, "{q}")).Status().Waiting }) == nil {
 			return count
 		}
 	}
@@ -251,9 +251,9 @@ func TestAWaitMovesWithTheLeader(t *testing.T) {
 		g.eventually("the taker waits", func() bool { return q.waiting() == 1 })
 		time.Sleep(time.Second)
 		h := g.nodes[old].replicaOf(r.State().Table[at(r, "{q}")])
-		for _, m := range h.group.Status().Members {
-			if m.ID != h.self {
-				if err := h.group.Transfer(t.Context(), m.ID); err != nil {
+		for _, m := range h.Raft.Status().Members {
+			if m.ID != h.Self {
+				if err := h.Raft.Transfer(t.Context(), m.ID); err != nil {
 					t.Fatal(err)
 				}
 				break

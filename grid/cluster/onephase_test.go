@@ -88,7 +88,7 @@ func TestOnePhaseOutlivesASplit(t *testing.T) {
 					p := at(own, keys[moved])
 					to := 3 - own.State().Table[p]
 					g.order(&MovePartition{Partition: p, To: to})
-					g.eventually("the partition has moved", func() bool { return n.replicaOf(to).fsm.partition(p) != nil })
+					g.eventually("the partition has moved", func() bool { return n.replicaOf(to).FSM.Partition(p) != nil })
 					return []Outcome{{Err: ErrIndeterminate}}
 				}})
 				defer r.Close()
@@ -179,7 +179,7 @@ func TestTheStatusOfAOnePhaseCommit(t *testing.T) {
 			delayed()
 			wantValues(t, r, id, keys, map[bool]string{true: strconv.Itoa(want)}[arrives])
 			h, outcomes := n.replicaOf(1), 0
-			if err := h.inspect(t.Context(), func() { outcomes = h.fsm.partition(at(r, keys[0])).Status().Outcomes }); err != nil || outcomes > 2 {
+			if err := h.Inspect(t.Context(), func() { outcomes = h.FSM.Partition(at(r, keys[0])).Status().Outcomes }); err != nil || outcomes > 2 {
 				t.Errorf("%d outcomes are kept: %v", outcomes, err)
 			}
 		})

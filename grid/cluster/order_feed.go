@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -30,7 +31,7 @@ type orderedSinks interface {
 type commitOrder struct {
 	n      *localNode
 	sinks  orderedSinks // nil if the member feeds none
-	cached atomic.Pointer[orderedSpaces]
+	cached atomic.Pointer[group.OrderedSpaces]
 }
 
 var _ merge.Leaders = (*commitOrder)(nil)
@@ -48,21 +49,21 @@ func (o *commitOrder) init(n *localNode) {
 	}
 }
 
-// spaces returns the spaces whose commands get stamps.
-func (o *commitOrder) spaces() *orderedSpaces {
+// Spaces returns the spaces whose commands get stamps.
+func (o *commitOrder) Spaces() *group.OrderedSpaces {
 	state := o.n.control.State()
-	if s := o.cached.Load(); s != nil && s.state == state {
+	if s := o.cached.Load(); s != nil && s.State == state {
 		return s
 	}
-	s := &orderedSpaces{state: state, ids: map[space.ID]bool{}}
+	s := &group.OrderedSpaces{State: state, Ids: map[space.ID]bool{}}
 	for _, def := range state.Sinks {
 		if o.sinks == nil || state.Level < space.LevelOrdered || !o.sinks.Ordered(def) {
 			continue
 		}
-		s.sinks = true
+		s.Sinks = true
 		for i := range state.Spaces {
 			if def.Takes(state.Spaces[i].Name) {
-				s.ids[state.Spaces[i].ID] = true
+				s.Ids[state.Spaces[i].ID] = true
 			}
 		}
 	}
@@ -110,18 +111,18 @@ func (o *commitOrder) answer(ctx context.Context, kind uint8, body []byte) ([]by
 	return json.Marshal(offers)
 }
 
-// draw returns a stamp that the oracle issues after the call has begun.
-func (o *commitOrder) draw(ctx context.Context) (order.Stamp, error) {
-	return askLeader(ctx, o.n, coordinatingGroup, rpc.CallStamp, nil, o.issue)
+// Draw returns a stamp that the oracle issues after the call has begun.
+func (o *commitOrder) Draw(ctx context.Context) (order.Stamp, error) {
+	return askLeader(ctx, o.n, group.Coordinator, rpc.CallStamp, nil, o.issue)
 }
 
 // issue is the oracle. The quorum check keeps a deposed leader from issuing a stamp below those of its successor.
 func (o *commitOrder) issue(ctx context.Context) (order.Stamp, error) {
-	h, l, err := o.n.leading(coordinatingGroup)
+	_, l, err := o.n.leading(group.Coordinator)
 	if err != nil {
 		return order.Stamp{}, err
 	}
-	return l.issue(), h.confirmLead(ctx, l)
+	return l.Issue(), l.ConfirmLead(ctx)
 }
 
 // offer reads the ends of a group's changelogs at one position of its log, and has the sinks offer what precedes them.
@@ -131,13 +132,13 @@ func (o *commitOrder) offer(ctx context.Context, q *offerRequest, confirm bool) 
 		return nil, err
 	}
 	var ends []merge.End
-	err = h.inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	err = h.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
 			ends = append(ends, merge.End{Partition: id, Last: p.Changelog().Last(), Prepared: p.OldestPrepared(), Zero: p.Zero()})
 		}
 	})
 	if err == nil && confirm {
-		err = h.confirmLead(ctx, l)
+		err = l.ConfirmLead(ctx)
 	}
 	if err != nil {
 		return nil, err
@@ -152,8 +153,8 @@ func (o *commitOrder) groups() []GroupID {
 
 // Hosting implements merge.Leaders.
 func (o *commitOrder) Hosting() (hosts, remote bool) {
-	_, _, err := o.n.leading(coordinatingGroup)
-	return err == nil, slices.ContainsFunc(o.n.control.State().Table, func(g GroupID) bool { return g != coordinatingGroup })
+	_, _, err := o.n.leading(group.Coordinator)
+	return err == nil, slices.ContainsFunc(o.n.control.State().Table, func(g GroupID) bool { return g != group.Coordinator })
 }
 
 // Partitions implements merge.Leaders.
@@ -161,28 +162,28 @@ func (o *commitOrder) Partitions() int { return len(o.n.control.State().Table) }
 
 // Collect implements merge.Leaders. One group needs no quorum check, because any prefix of its log is in order.
 func (o *commitOrder) Collect(ctx context.Context, q *merge.Request) (*merge.Reply, error) {
-	h, l, err := o.n.leading(coordinatingGroup)
+	h, l, err := o.n.leading(group.Coordinator)
 	if err != nil {
 		return nil, err
 	}
-	reply, groups := &merge.Reply{Stamp: l.issue()}, o.groups()
-	several := !slices.Equal(groups, []GroupID{coordinatingGroup})
+	reply, groups := &merge.Reply{Stamp: l.Issue()}, o.groups()
+	several := !slices.Equal(groups, []GroupID{group.Coordinator})
 	offers, errs := make([][]merge.Offer, len(groups)), make([]error, len(groups))
 	var wg sync.WaitGroup
 	for i, g := range groups {
 		question := &offerRequest{Group: g, Request: q}
 		wg.Go(func() {
 			offers[i], errs[i] = askLeader(ctx, o.n, g, rpc.CallOffer, question, func(ctx context.Context) ([]merge.Offer, error) {
-				return o.offer(ctx, question, g != coordinatingGroup)
+				return o.offer(ctx, question, g != group.Coordinator)
 			})
 		})
 	}
 	wg.Wait()
 	if err = errors.Join(errs...); err == nil && several {
-		err = h.confirmLead(ctx, l)
+		err = l.ConfirmLead(ctx)
 	}
 	if err == nil && h.serving() != l {
-		err = h.notLeader()
+		err = h.NotLeader()
 	}
 	reply.Offers = slices.Concat(offers...)
 	return reply, err

@@ -129,12 +129,12 @@ func (x *queueing) send(ctx context.Context, bodies []string, answer func(int, O
 	if err != nil {
 		return err
 	}
-	p := x.n.replicaOf(1).fsm.partition(0)
+	p := x.n.replicaOf(1).FSM.Partition(0)
 	var party rpc.Party
 	for i, body := range bodies {
 		party.Add(1, &Invocation{
 			Key: []byte("hot"), Body: []byte(body), History: p.History(), Session: 7, Sequence: uint64(i + 1), Acked: 1,
-			Deadline: x.n.replicaOf(1).serving().now(0).Add(time.Minute),
+			Deadline: x.n.replicaOf(1).serving().Now(0).Add(time.Minute),
 		})
 	}
 	return party.Send(ctx, svc.(*rpc.Remote), answer)

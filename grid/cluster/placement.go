@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
@@ -15,7 +16,7 @@ import (
 // removed where it is.
 //
 // Call it after ensureAllDefined, because the space decides where a key belongs.
-func checkPlacement(s *State, p *hostedPartition, ops []space.Op) error {
+func checkPlacement(s *State, p *group.Hosted, ops []space.Op) error {
 	for i := range ops {
 		o := &ops[i]
 		if home, together := homeOf(s, p, o.Space); together {
@@ -42,7 +43,7 @@ func checkPlacement(s *State, p *hostedPartition, ops []space.Op) error {
 }
 
 // homeOf is [State.Home], also for a space that p knows before this member's control state does. p may be nil.
-func homeOf(s *State, p *hostedPartition, id space.ID) (space.PartitionID, bool) {
+func homeOf(s *State, p *group.Hosted, id space.ID) (space.PartitionID, bool) {
 	if id > s.LastSpace && p != nil {
 		if def := p.Definition(id); def != nil && def.Together {
 			return def.PartitionOf(nil, len(s.Table)), true
@@ -79,7 +80,7 @@ func checkViewPlacement(s *State, req *FollowRequest) error {
 }
 
 // belongs reports whether a lookup was sent to the partition of its key. p is that partition, or nil.
-func belongs(s *State, p *hostedPartition, get *Get) bool {
+func belongs(s *State, p *group.Hosted, get *Get) bool {
 	home, together := homeOf(s, p, get.Space)
 	if !together {
 		home = space.PartitionOf(get.Key, len(s.Table))
@@ -96,10 +97,10 @@ func (n *localNode) rejectMisdirected(g GroupID, gets []Get, found []Found) erro
 		if found[i].Code != space.CodeNotFound {
 			continue
 		}
-		var p *hostedPartition
+		var p *group.Hosted
 		if gets[i].Space > s.LastSpace {
 			if h := n.replicaOf(g); h != nil {
-				p = h.fsm.partition(gets[i].Partition)
+				p = h.FSM.Partition(gets[i].Partition)
 			}
 		}
 		if belongs(s, p, &gets[i]) {
@@ -120,15 +121,15 @@ const misplacedStep = 4096
 // a snapshot, so writes go on meanwhile.
 func (h *groupReplica) countMisplaced(ctx context.Context, id space.PartitionID) (int, error) {
 	var img *space.Image
-	err := h.inspect(ctx, func() {
-		if p := h.fsm.partition(id); p != nil {
+	err := h.Inspect(ctx, func() {
+		if p := h.FSM.Partition(id); p != nil {
 			img = p.Image()
 		}
 	})
 	if err != nil || img == nil { // the replica is closing, or the partition has moved
 		return 0, ctx.Err()
 	}
-	count, job := len(h.n.control.State().Table), pace.Begin(digestPatience)
+	count, job := len(h.n.control.State().Table), pace.Begin(group.DigestPatience)
 	seen, misplaced := 0, 0
 	for _, def := range img.Definitions() {
 		img.Scan(def.ID, func(e space.Entry) bool {

@@ -3,12 +3,13 @@ package cluster
 import (
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
 // checkPredicateLevel explains why a partition would refuse a predicate that earlier releases cannot decode.
-func (h *groupReplica) checkPredicateLevel(p *hostedPartition, encoded []byte) error {
+func (h *groupReplica) checkPredicateLevel(p *group.Hosted, encoded []byte) error {
 	level, what := space.PredicateLevel(encoded), "a condition with a pattern or any()"
 	switch {
 	case p.Level() >= level:

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
@@ -16,7 +17,7 @@ func (h *groupReplica) checkPressure(home space.PartitionID, c *space.Command) e
 	switch {
 	case p.level() < budget.Full, growth.Of(c.Ops) < growth.Adds:
 		return nil
-	case p.level() == budget.Full && (growth.Acknowledges(c) || !h.grows(home, c, 0)):
+	case p.level() == budget.Full && (growth.Acknowledges(c) || !grows(&h.Group, home, c, 0)):
 		return nil
 	}
 	h.n.monitor.Limits.Refused.Add(1)
@@ -52,7 +53,7 @@ func anyMember(MemberID) bool { return true }
 
 // votes reports whether a member is a voter of the group.
 func (h *groupReplica) votes(m MemberID) bool {
-	g, ok := h.control.State().Group(h.id)
+	g, ok := h.Control.State().Group(h.ID)
 	if !ok {
 		return false
 	}
@@ -62,10 +63,10 @@ func (h *groupReplica) votes(m MemberID) bool {
 
 // grows reports whether a command would add more bytes than it removes, in one space or with id 0 in all. The entries
 // that it reads may not be in the log yet, which can only change the estimate: nothing of them is returned.
-func (h *raftGroup) grows(home space.PartitionID, c *space.Command, id space.ID) bool {
+func grows(h *group.Group, home space.PartitionID, c *space.Command, id space.ID) bool {
 	estimate := growth.Estimate{Independent: c.Independent}
-	for partition, part := range partsOf(home, c) {
-		p := h.fsm.partition(partition)
+	for partition, part := range group.PartsOf(home, c) {
+		p := h.FSM.Partition(partition)
 		if p == nil {
 			return true
 		}

@@ -184,7 +184,7 @@ func (n *localNode) measureDisk() (disk budget.Disk, known bool) {
 	disk = budget.Disk{Free: int64(free), Reserve: n.sizes.Reserve}
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil && h.durableLog {
-			disk.Snapshots += h.group.SnapshotRoom()
+			disk.Snapshots += h.Raft.SnapshotRoom()
 		}
 	}
 	return disk, total > 0

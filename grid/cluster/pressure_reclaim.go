@@ -110,31 +110,22 @@ func (r *spaceReclaimer) round() (err error) {
 // renewSnapshot takes a snapshot, unless the replica has no state yet or the disk has no room for it. On a critical
 // disk it first gives up the older snapshots.
 func (h *groupReplica) renewSnapshot(disk budget.Level) error {
-	if len(h.fsm.all()) == 0 || h.quarantined.Load() {
+	if len(h.FSM.All()) == 0 || h.Quarantined.Load() {
 		return nil
 	}
 	if disk == budget.Critical {
-		if err := h.group.DropOlderSnapshots(); err != nil {
+		if err := h.Raft.DropOlderSnapshots(); err != nil {
 			return err
 		}
 	}
 	if h.durableLog {
 		var bytes int64
-		if err := h.group.Inspect(h.ctx, func() { bytes = h.fsm.bytes() }); err != nil {
+		if err := h.Raft.Inspect(h.Ctx, func() { bytes = h.FSM.Bytes() }); err != nil {
 			return err
 		}
 		if free, _ := folder.Room(h.n.cfg.Logs.FS, h.n.cfg.Dir); int64(free) < bytes+h.n.sizes.StoreReserve {
 			return nil
 		}
 	}
-	return h.group.Snapshot(h.ctx)
-}
-
-// bytes returns the size of the entries and changelogs of all partitions. Only the apply goroutine may call it.
-func (h *groupFSM) bytes() (sum int64) {
-	for _, p := range h.all() {
-		status := p.Status()
-		sum += status.Bytes + status.LogBytes
-	}
-	return sum
+	return h.Raft.Snapshot(h.Ctx)
 }

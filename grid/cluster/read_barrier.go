@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"time"
 
@@ -32,24 +31,6 @@ const (
 
 var errUndecided = fmt.Errorf("%w: the read waits for the outcome of a transaction", ErrOverloaded)
 
-// mayBePrepared is the lock-free part of the barrier. It waits for a command that is installing its writes, and
-// reports whether a prepared transaction may write the key, or any key if that is nil.
-func (c *hostedPartition) mayBePrepared(key []byte) bool {
-	o := c.Observe(key)
-	if o.Installs%2 == 0 {
-		return o.Locked
-	}
-	c.awaitInstall(o.Installs)
-	return o.Locked && c.Observe(key).Locked // a one-phase commit has ended by now
-}
-
-// awaitInstall yields until the command that was installing its writes at an observation, if any, is complete.
-func (c *hostedPartition) awaitInstall(installs uint64) {
-	for installs%2 == 1 && c.Observe(nil).Installs == installs {
-		runtime.Gosched()
-	}
-}
-
 // blockedRead is a read in one partition that may have to wait.
 type blockedRead struct {
 	index     int // in its request
@@ -66,7 +47,7 @@ func (h *groupReplica) awaitKeys(ctx context.Context, gets []Get) ([]Get, error)
 	var blocked []blockedRead
 	for i := range gets {
 		get := &gets[i]
-		if p := h.fsm.partition(get.Partition); len(get.Key) > 0 && (p == nil || p.mayBePrepared(get.Key)) && !needsLeader(get) {
+		if p := h.FSM.Partition(get.Partition); len(get.Key) > 0 && (p == nil || p.MayBePrepared(get.Key)) && !needsLeader(get) {
 			blocked = append(blocked, blockedRead{index: i, partition: get.Partition, space: get.Space, key: get.Key})
 		}
 	}
@@ -81,7 +62,7 @@ func (h *groupReplica) awaitKeys(ctx context.Context, gets []Get) ([]Get, error)
 func (h *groupReplica) awaitMatches(ctx context.Context, partitions []space.PartitionID, id space.ID, template, predicate []byte) error {
 	var blocked []blockedRead
 	for _, partition := range partitions {
-		if p := h.fsm.partition(partition); p == nil || p.mayBePrepared(nil) {
+		if p := h.FSM.Partition(partition); p == nil || p.MayBePrepared(nil) {
 			blocked = append(blocked, blockedRead{partition: partition, space: id})
 		}
 	}
@@ -107,11 +88,11 @@ func (h *groupReplica) awaitOutcomes(ctx context.Context, blocked []blockedRead,
 	}
 	for deadline := time.Now().Add(limit); ; {
 		finished, hosted := h.locks.finished.Changed(), false
-		if err := h.inspect(ctx, func() { hosted = h.updateWriters(blocked) }); err != nil {
+		if err := h.Inspect(ctx, func() { hosted = h.updateWriters(blocked) }); err != nil {
 			return nil, err
 		}
 		if !hosted || h.serving() == nil {
-			return nil, &NotLeaderError{Group: h.id}
+			return nil, &NotLeaderError{Group: h.ID}
 		}
 		if blocked = slices.DeleteFunc(blocked, func(r blockedRead) bool { return len(r.writers) == 0 }); len(blocked) == 0 {
 			return nil, nil
@@ -133,7 +114,7 @@ func (h *groupReplica) awaitOutcomes(ctx context.Context, blocked []blockedRead,
 func (h *groupReplica) updateWriters(blocked []blockedRead) bool {
 	for i := range blocked {
 		r := &blocked[i]
-		p := h.fsm.partition(r.partition)
+		p := h.FSM.Partition(r.partition)
 		switch {
 		case p == nil:
 			return false

@@ -105,7 +105,7 @@ func TestANewSpaceInASlowGroup(t *testing.T) {
 		g.start("a")
 		g.ready()
 		r := g.nodes["a"].Router()
-		resume, err := g.nodes["a"].replicaOf(r.State().Table[at(r, "k")]).group.Pause(t.Context(), func() {})
+		resume, err := g.nodes["a"].replicaOf(r.State().Table[at(r, "k")]).Raft.Pause(t.Context(), func() {})
 		if err != nil {
 			t.Fatal(err)
 		}

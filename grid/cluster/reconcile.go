@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -270,7 +271,7 @@ func (g *controlReconciler) recordVoters(ctx context.Context, in map[replica.Ser
 // handOverControl transfers the control group's leadership to a caught-up voter, and reports
 // whether that succeeded. The new leader may not have taken over yet.
 func (cp *controlPlane) handOverControl(ctx context.Context) bool {
-	for _, m := range byFitness(cp.control.State(), cp.cgroup) {
+	for _, m := range group.ByFitness(cp.control.State(), cp.cgroup) {
 		if m.Voter && m.ID != cp.identity.controlID && cp.cgroup.CaughtUp(m.ID) {
 			if err := cp.cgroup.Transfer(ctx, m.ID); err == nil {
 				return true

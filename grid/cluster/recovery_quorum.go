@@ -45,7 +45,7 @@ func (n *localNode) ledGroups() (led []GroupID) {
 	}
 	for _, g := range n.control.State().Groups {
 		if h := n.replicaOf(g.ID); h != nil {
-			if _, _, ok := h.group.Leader(); ok {
+			if _, _, ok := h.Raft.Leader(); ok {
 				led = append(led, g.ID)
 			}
 		}

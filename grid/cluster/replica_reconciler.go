@@ -199,7 +199,7 @@ func (k *replicaReconciler) reconcileGroup(g *Group) error {
 		}
 		k.n.groups[g.ID].Store(h)
 	}
-	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.fsm.loading.Load() {
+	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.FSM.Loading.Load() {
 		h.offerToStore(false)
 	}
 	if first {
@@ -233,8 +233,8 @@ func (k *replicaReconciler) discard(h *groupReplica) error {
 	if err := k.caughtUp(); err != nil {
 		return err
 	}
-	k.n.groups[h.id].Store(nil)
-	return errors.Join(h.close(), k.dropStored(h.id))
+	k.n.groups[h.ID].Store(nil)
+	return errors.Join(h.close(), k.dropStored(h.ID))
 }
 
 // dropStored deletes the log and snapshots of a group that this member does not host.
@@ -279,7 +279,7 @@ func (k *replicaReconciler) dropOutdated(g *Group) error {
 // bootstrap builds a group's initial state, unless an interrupted bootstrap already has, and then
 // lets the group serve.
 func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
-	empty, err := h.group.Empty()
+	empty, err := h.Raft.Empty()
 	if err != nil {
 		return err
 	}
@@ -296,18 +296,12 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 			return err
 		}
 		coming := k.firstPartitions(others, k.n.emptyBase(k.n.ctx, g))
-		first := &initialSnapshot{fsm: h.fsm, places: places, coming: coming, made: map[space.PartitionID]*hostedPartition{}}
-		var rest func() error
-		if len(places) > 0 {
-			rest = h.fsm.fill(first.made, places)
-		}
-		if err := h.group.FoundWith(first, rest); err != nil {
-			h.fsm.loading.Store(false)
+		if err := h.Found(places, coming); err != nil {
 			return err
 		}
 		h.attach()
 	}
-	if h.quarantined.Load() {
+	if h.Quarantined.Load() {
 		return fmt.Errorf("%w: its first state cannot be read from the store of this member", ErrDamaged)
 	}
 	// A group that serves with a single replica is lost with it, so wait for the others. After
@@ -315,7 +309,7 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	if h.founded.IsZero() {
 		h.founded = time.Now()
 	}
-	if h.fsm.loading.Load() || !(h.votersPromoted(g) && h.storeKnowsPartitions(g)) && time.Since(h.founded) < raiseTime {
+	if h.FSM.Loading.Load() || !(h.votersPromoted(g) && h.storeKnowsPartitions(g)) && time.Since(h.founded) < raiseTime {
 		return errRaising
 	}
 	ctx, cancel := context.WithTimeout(k.n.ctx, memberCallTime)

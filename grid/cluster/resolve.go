@@ -33,7 +33,7 @@ func (n *localNode) resolve() {
 		for i := range n.groups {
 			if h := n.groups[i].Load(); h != nil {
 				if err := h.resolve(n.router); err != nil && n.ctx.Err() == nil {
-					h.log.Debug("transactions left behind are not resolved yet", "err", err)
+					h.Log.Debug("transactions left behind are not resolved yet", "err", err)
 				}
 			}
 		}
@@ -47,12 +47,12 @@ func (h *groupReplica) resolve(r *Router) error {
 	if l == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(h.ctx, resolveTime)
+	ctx, cancel := context.WithTimeout(h.Ctx, resolveTime)
 	defer cancel()
 	left := router.LeftBehind{Lapsed: map[space.PartitionID][]space.LapsedTxn{}, Unsettled: map[space.PartitionID][]space.UnsettledTxn{}}
-	err := h.group.Inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
-			now := l.now(id)
+	err := h.Raft.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
+			now := l.Now(id)
 			if x := p.Lapsed(now, maxResolved); len(x) > 0 {
 				left.Lapsed[id] = x
 			}

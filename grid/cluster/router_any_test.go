@@ -54,8 +54,8 @@ func (q *queue) checkAll(r *Router) {
 			left[string(e.Key)] = true
 			for _, n := range q.g.nodes {
 				if h := n.replicaOf(r.State().Table[p]); h != nil && h.serving() != nil {
-					if err := h.group.Inspect(t.Context(), func() {
-						if x := h.fsm.partition(id); x.Locked(q.id, e.Key) || x.Status().Waiting > 0 {
+					if err := h.Raft.Inspect(t.Context(), func() {
+						if x := h.FSM.Partition(id); x.Locked(q.id, e.Key) || x.Status().Waiting > 0 {
 							t.Errorf("%s is locked or somebody waits beside it", e.Key)
 						}
 					}); err != nil {

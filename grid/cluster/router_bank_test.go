@@ -188,7 +188,7 @@ func (b *bank) history(g *rig) (versions map[string][]space.Seq, writer map[stri
 			if h == nil || h.serving() == nil {
 				continue
 			}
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				changes, err := p.Changelog().Read(nil, 0, 1<<30)
 				if err != nil {
 					b.t.Fatal(err)
@@ -254,8 +254,8 @@ func TestMoneyIsNeitherMadeNorLost(t *testing.T) {
 			for _, n := range g.nodes {
 				for i := range n.groups {
 					if h := n.groups[i].Load(); h != nil {
-						err := h.group.Inspect(t.Context(), func() {
-							for _, p := range h.fsm.all() {
+						err := h.Raft.Inspect(t.Context(), func() {
+							for _, p := range h.FSM.All() {
 								left += p.Status().Prepared
 							}
 						})

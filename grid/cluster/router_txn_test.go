@@ -89,8 +89,8 @@ func expectNoTransactions(t *testing.T, n *localNode) {
 		if h == nil {
 			continue
 		}
-		err := h.group.Inspect(t.Context(), func() {
-			for id, p := range h.fsm.all() {
+		err := h.Raft.Inspect(t.Context(), func() {
+			for id, p := range h.FSM.All() {
 				if s := p.Status(); s.Prepared > 0 || len(p.Unsettled(1<<62, 9)) > 0 {
 					t.Errorf("partition %d on %s: %d prepared, unsettled %v", id, n.name, s.Prepared, p.Unsettled(1<<62, 9))
 				}

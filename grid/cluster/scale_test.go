@@ -196,7 +196,7 @@ func TestACopyIsPacedAndPlannedAnew(t *testing.T) {
 		for i := range 8 {
 			write(t, r, defaultSpace(t, r), fmt.Sprint(i), strings.Repeat("x", 256<<10))
 		}
-		if err := g.nodes["a"].replicaOf(1).group.Snapshot(t.Context()); err != nil {
+		if err := g.nodes["a"].replicaOf(1).Raft.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		copying := func() string {
@@ -261,10 +261,10 @@ func TestDirectWritesMove(t *testing.T) {
 		write(t, r, id, "{k}ballast", strings.Repeat("x", 256<<10))
 		g.order(&SetScale{CopyRate: 1 << 20})
 		g.order(move)
-		g.eventually("the copy has begun", func() bool { return n.replicaOf(move.To).fsm.moves.copy.Load() != nil })
+		g.eventually("the copy has begun", func() bool { return n.replicaOf(move.To).FSM.Staged() != 0 })
 		g.order(&CancelMove{Partition: p})
 		time.Sleep(time.Second)
-		if n.replicaOf(move.To).fsm.moves.copy.Load() != nil || r.State().Table[p] == move.To {
+		if n.replicaOf(move.To).FSM.Staged() != 0 || r.State().Table[p] == move.To {
 			t.Fatal("the move goes on")
 		}
 		g.order(move)
@@ -278,7 +278,7 @@ func TestDirectWritesMove(t *testing.T) {
 				one(t, r, "k", op)
 			}
 		}
-		if moved := n.replicaOf(move.To).fsm.partition(p); !direct || moved == nil || moved.Count(id) != 21 {
+		if moved := n.replicaOf(move.To).FSM.Partition(p); !direct || moved == nil || moved.Count(id) != 21 {
 			t.Errorf("in place again: %v; %+v", direct, g.scale())
 		}
 	})
@@ -325,7 +325,7 @@ func TestAnOldTableChangesNothing(t *testing.T) {
 			synctest.Wait()
 			n.caughtUp.Store(false)
 			err := (&replicaReconciler{n: n}).reconcileAll(&old)
-			if h := n.replicaOf(3); h != nil && len(h.fsm.all()) > 0 || n.replicaOf(1) == nil || n.replicaOf(2) == nil {
+			if h := n.replicaOf(3); h != nil && len(h.FSM.All()) > 0 || n.replicaOf(1) == nil || n.replicaOf(2) == nil {
 				t.Errorf("a group was begun anew, or a replica thrown away: %v", err)
 			}
 		}

@@ -41,25 +41,25 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 // group. Leases and claims that are due on the leader's clock are expired first, through the log.
 func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id space.PartitionID) (s *scatter.Snapshot, err error) {
 	if err := h.awaitMatches(ctx, []space.PartitionID{id}, 0, nil, nil); err != nil {
-		if h.fsm.partition(id) == nil {
+		if h.FSM.Partition(id) == nil {
 			err = nil
 		}
 		return nil, err
 	}
 	spaces, due := h.n.control.State().Spaces, false
 	cut := func() {
-		p := h.fsm.partition(id)
+		p := h.FSM.Partition(id)
 		if p == nil {
 			return
 		}
 		next := p.NextDeadline()
-		if due = !due && next != space.Never && next <= l.now(id); !due {
+		if due = !due && next != space.Never && next <= l.Now(id); !due {
 			s = scatter.Take(p.Partition, scatterCatalog{ctx, h.n}, spaces)
 		}
 	}
-	if err = h.inspect(ctx, cut); err == nil && due {
-		if err = h.tick(ctx, l, id); err == nil {
-			err = h.inspect(ctx, cut)
+	if err = h.Inspect(ctx, cut); err == nil && due {
+		if err = l.Tick(ctx, id); err == nil {
+			err = h.Inspect(ctx, cut)
 		}
 	}
 	if err != nil {

@@ -95,8 +95,8 @@ func (h *groupReplica) awaitPrepared(ctx context.Context) error {
 	var open map[space.TxnID]bool
 	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		still := map[space.TxnID]bool{}
-		err := h.inspect(ctx, func() {
-			for _, p := range h.fsm.withFrozen() {
+		err := h.Inspect(ctx, func() {
+			for _, p := range h.FSM.WithFrozen() {
 				for _, t := range p.Lapsed(math.MaxInt64, space.MaxPrepared) {
 					if open == nil || open[t.Txn] {
 						still[t.Txn] = true

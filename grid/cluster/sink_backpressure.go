@@ -122,7 +122,7 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 	}
 	b := &backpressureState{behind: map[space.PartitionID]string{}, scopes: map[string]map[space.ID]bool{}, limit: limit, near: total >= limit/8*nearlyHeld}
 	share := limit / 2 / int64(max(len(logs), 1))
-	for id, p := range h.fsm.all() {
+	for id, p := range h.FSM.All() {
 		var names []string
 		for _, s := range sinks[id] {
 			if s.watermark < t.told[id].Floor && b.holdsBack(h.n.control.State(), p, s.name, share) {
@@ -138,7 +138,7 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 		b = nil
 	}
 	if was := h.backpressure.Swap(b); b != nil && b.near && (was == nil || !was.near) {
-		h.log.Warn("changes pile up for sinks that are behind: writes will be held back", "partitions", len(b.behind),
+		h.Log.Warn("changes pile up for sinks that are behind: writes will be held back", "partitions", len(b.behind),
 			"changelog_bytes", total, "limit", limit)
 	}
 }

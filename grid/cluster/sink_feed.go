@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -25,11 +26,11 @@ func (h *groupReplica) feedSinks(l *leadership) {
 	}
 	h.feeding.Lock()
 	defer h.feeding.Unlock()
-	if h.lead.Load() != l || h.feeding.term == l.term && h.feeding.of == l.partitions {
+	if h.lead.Load() != l || h.feeding.term == l.Term && h.feeding.of == l.partitions {
 		return
 	}
-	h.n.feeds.sinks.offer(h, h.feeding.term != l.term, func() map[space.PartitionID]*hostedPartition { return *l.partitions })
-	h.feeding.term, h.feeding.of = l.term, l.partitions
+	h.n.feeds.sinks.offer(h, h.feeding.term != l.Term, func() map[space.PartitionID]*group.Hosted { return *l.partitions })
+	h.feeding.term, h.feeding.of = l.Term, l.partitions
 }
 
 // stopFeedingSinks disconnects the sinks. It must be called after the leadership has ended.
@@ -66,11 +67,11 @@ func (n *localNode) Watermark(ctx context.Context, p space.PartitionID, sink spa
 	if h == nil {
 		return 0, &NotLeaderError{Group: s.Table[p]}
 	}
-	c := h.fsm.partitionOrFrozen(p)
+	c := h.FSM.PartitionOrFrozen(p)
 	if c == nil {
-		return 0, &NotLeaderError{Group: h.id}
+		return 0, &NotLeaderError{Group: h.ID}
 	}
-	err = h.group.Inspect(ctx, func() {
+	err = h.Raft.Inspect(ctx, func() {
 		st := c.Status()
 		for _, w := range st.Watermarks {
 			if w.Sink == sink {
@@ -78,10 +79,10 @@ func (n *localNode) Watermark(ctx context.Context, p space.PartitionID, sink spa
 			}
 		}
 		if seq == 0 {
-			seq = c.storeSeq(st.Floor)
+			seq = c.StoreSeq(st.Floor)
 		}
 	})
-	return seq, h.translate(err)
+	return seq, h.Translate(err)
 }
 
 // durableEvery is how often AwaitDurable polls. Watermarks advance when changelogs are trimmed.
@@ -101,8 +102,8 @@ func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq s
 			return err
 		}
 		durable := false
-		err = h.group.Inspect(ctx, func() {
-			c := h.fsm.partition(p)
+		err = h.Raft.Inspect(ctx, func() {
+			c := h.FSM.Partition(p)
 			if c == nil {
 				return
 			}
@@ -114,7 +115,7 @@ func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq s
 			durable = st.Seq >= seq && !slices.ContainsFunc(now.Sinks, func(k Sink) bool { return k.Required && !has(k) && concerns(now, &k, c, seq) })
 		})
 		if err != nil {
-			return h.translate(err)
+			return h.Translate(err)
 		}
 		if durable {
 			return nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -14,7 +15,7 @@ import (
 // it has to hold back the writes to all of them.
 
 // scopesOf returns the scopes for a trim: those of the required sinks that its floor would pass.
-func scopesOf(s *State, p *hostedPartition, trim *space.Trim) (scopes []space.SinkScope) {
+func scopesOf(s *State, p *group.Hosted, trim *space.Trim) (scopes []space.SinkScope) {
 	for i := range s.Sinks {
 		k := &s.Sinks[i]
 		has := func(w space.Watermark) bool { return w.Sink == k.ID && w.Seq >= trim.Floor }
@@ -25,13 +26,13 @@ func scopesOf(s *State, p *hostedPartition, trim *space.Trim) (scopes []space.Si
 	return scopes
 }
 
-func isScoped(k *Sink, p *hostedPartition) bool {
+func isScoped(k *Sink, p *group.Hosted) bool {
 	return k.Spaces != "" && p.Level() >= space.LevelOrdered
 }
 
 // holdsBack reports whether a lagging sink keeps at least a share of bytes in a partition. For a sink that takes
 // only some spaces, it notes them.
-func (b *backpressureState) holdsBack(s *State, p *hostedPartition, name string, share int64) bool {
+func (b *backpressureState) holdsBack(s *State, p *group.Hosted, name string, share int64) bool {
 	at := slices.IndexFunc(s.Sinks, func(k Sink) bool { return k.Name == name })
 	if at < 0 || !isScoped(&s.Sinks[at], p) {
 		return p.Changelog().Bytes() >= share
@@ -60,7 +61,7 @@ func (b *backpressureState) opsFor(sink string, ops []space.Op) []space.Op {
 }
 
 // concerns reports whether a sink may need the change seq of a partition. If that is trimmed, it may.
-func concerns(s *State, k *Sink, p *hostedPartition, seq space.Seq) bool {
+func concerns(s *State, k *Sink, p *group.Hosted, seq space.Seq) bool {
 	if k.Spaces == "" || seq == 0 {
 		return true
 	}
@@ -84,7 +85,7 @@ func (s *storeSource) ForSink(sink space.SinkID) StoreSource { return &sinkSourc
 // Describe implements StoreSource.
 func (s *sinkSource) Describe() StoreDescription {
 	d := s.storeSource.Describe()
-	if p := s.h.fsm.partitionOrFrozen(s.id); p != nil {
+	if p := s.h.FSM.PartitionOrFrozen(s.id); p != nil {
 		if start, ok := p.BacklogStart(s.sink); ok && start < d.Last {
 			d.Kept = max(d.Kept, uint64(d.Last-start))
 		}
@@ -95,7 +96,7 @@ func (s *sinkSource) Describe() StoreDescription {
 // Read implements StoreSource. The seqs of the changes may have gaps.
 func (s *sinkSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
 	read, err := s.storeSource.Read(dst, after, maxBytes)
-	if p := s.h.fsm.partitionOrFrozen(s.id); p != nil && errors.Is(err, space.ErrTrimmed) {
+	if p := s.h.FSM.PartitionOrFrozen(s.id); p != nil && errors.Is(err, space.ErrTrimmed) {
 		return p.ReadBacklog(s.sink, dst, after, maxBytes)
 	}
 	return read, err
@@ -108,7 +109,7 @@ func (n *localNode) sinkBacklogs() (logs []*space.Changelog, memory int64) {
 		if h == nil {
 			continue
 		}
-		for _, p := range h.fsm.all() {
+		for _, p := range h.FSM.All() {
 			for _, log := range p.Backlogs() {
 				logs, memory = append(logs, log), memory+log.Memory()
 			}

@@ -65,7 +65,7 @@ func (n *localNode) changelogs() (logs []*space.Changelog, memory int64) {
 	logs, memory = n.sinkBacklogs()
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.fsm.all() {
+			for _, p := range h.FSM.All() {
 				logs = append(logs, p.Changelog())
 				memory += p.Changelog().Memory()
 			}

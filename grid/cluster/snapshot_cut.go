@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -15,11 +16,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
-// coordinatingGroup is the group whose leader makes all cuts, so that they are shared and paced.
-const coordinatingGroup GroupID = 1
-
+// take makes a cut. One leader makes them all, so that they are shared and paced.
 func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	if _, _, err := s.n.leading(coordinatingGroup); err != nil {
+	if _, _, err := s.n.leading(group.Coordinator); err != nil {
 		return nil, err
 	}
 	ctx, cancel := router.Bounded(access.With(ctx, nil))
@@ -27,7 +26,7 @@ func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapsh
 	defer context.AfterFunc(s.n.ctx, cancel)()
 	reply, err := s.coordinator.Take(ctx, q.Spaces)
 	if s.n.ctx.Err() != nil {
-		return nil, &NotLeaderError{Group: coordinatingGroup}
+		return nil, &NotLeaderError{Group: group.Coordinator}
 	}
 	return reply, err
 }
@@ -45,14 +44,14 @@ func (s *snapshotServer) probe(ctx context.Context, q *snapshot.Request) (*snaps
 		return nil, err
 	}
 	now := time.Now()
-	for id, p := range h.fsm.all() {
+	for id, p := range h.FSM.All() {
 		o := p.Observe(nil)
 		if reply.Partitions = append(reply.Partitions, id); o.Locked {
 			reply.Quiet = 0
 		}
-		reply.Quiet = min(reply.Quiet, p.commits.Quiet(o.Commits, now))
+		reply.Quiet = min(reply.Quiet, p.Commits.Quiet(o.Commits, now))
 	}
-	return reply, h.confirmLead(ctx, l)
+	return reply, l.ConfirmLead(ctx)
 }
 
 // pausedGroup is a group between the two rounds of a cut.
@@ -131,9 +130,9 @@ func (s *snapshotServer) pause(ctx context.Context, q *snapshot.Request) (*snaps
 	}
 	g := &pausedGroup{h: h, l: l, spaces: q.Spaces, captures: map[space.PartitionID]*capture{}}
 	reply := &snapshot.Reply{}
-	exclusive := func(fn func()) error { return h.inspect(h.ctx, fn) }
-	g.resume, err = h.group.Pause(ctx, func() {
-		for id, p := range h.fsm.all() {
+	exclusive := func(fn func()) error { return h.Inspect(h.Ctx, fn) }
+	g.resume, err = h.Raft.Pause(ctx, func() {
+		for id, p := range h.FSM.All() {
 			prepared, committed := p.InDoubt()
 			g.captures[id] = &capture{Snapshot: p.Snapshot(q.Spaces, exclusive), h: h, p: p, prepared: prepared}
 			reply.Partitions = append(reply.Partitions, id)
@@ -141,26 +140,26 @@ func (s *snapshotServer) pause(ctx context.Context, q *snapshot.Request) (*snaps
 		}
 	})
 	if err != nil {
-		return nil, h.closing(err)
+		return nil, h.Closing(err)
 	}
-	s.pauses.add(pauseKey{q.Cut, h.id}, g, min(q.Wait, snapshot.MaxPause))
+	s.pauses.add(pauseKey{q.Cut, h.ID}, g, min(q.Wait, snapshot.MaxPause))
 	return reply, nil
 }
 
 // expireDue commits the expiry of the leases that have ended on the leader's clock, as a read does.
 func (h *groupReplica) expireDue(ctx context.Context, l *leadership) error {
-	var due []systemCommand
-	err := h.inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
-			if d := p.NextDeadline(); d != space.Never && d <= l.now(id) {
-				due = append(due, systemCommand{id, space.TickCommand()})
+	var due []group.SystemCommand
+	err := h.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
+			if d := p.NextDeadline(); d != space.Never && d <= l.Now(id) {
+				due = append(due, group.SystemCommand{Partition: id, Command: space.TickCommand()})
 			}
 		}
 	})
 	if err != nil {
 		return err
 	}
-	return h.proposeSystem(ctx, l, due)
+	return l.ProposeSystem(ctx, due)
 }
 
 // resume is the second round. It begins after all groups have paused, so a group that is still paused
@@ -192,14 +191,14 @@ func (g *pausedGroup) include(ctx context.Context, committed []space.TxnID) erro
 	for _, id := range committed {
 		txns[id] = true
 	}
-	var finishes []systemCommand
+	var finishes []group.SystemCommand
 	for p, c := range g.captures {
 		c.prepared = slices.DeleteFunc(c.prepared, func(id space.TxnID) bool { return !txns[id] })
 		for _, id := range c.prepared {
-			finishes = append(finishes, systemCommand{p, space.Command{Ops: []space.Op{{Code: space.OpFinish, Flags: space.FlagCommit, Txn: id}}}})
+			finishes = append(finishes, group.SystemCommand{Partition: p, Command: space.Command{Ops: []space.Op{{Code: space.OpFinish, Flags: space.FlagCommit, Txn: id}}}})
 		}
 	}
-	err := g.h.proposeSystem(ctx, g.l, finishes)
+	err := g.l.ProposeSystem(ctx, finishes)
 	for _, c := range g.captures {
 		switch {
 		case err != nil || len(c.prepared) == 0:

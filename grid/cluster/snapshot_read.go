@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
@@ -30,12 +31,12 @@ const (
 type capture struct {
 	*space.Snapshot
 	h        *groupReplica
-	p        *hostedPartition
+	p        *group.Hosted
 	prepared []space.TxnID
 }
 
 // followed reports whether commands are still applied to the captured partition.
-func (c *capture) followed() bool { return c.h.ctx.Err() == nil && c.h.fsm.partition(c.p.ID()) == c.p }
+func (c *capture) followed() bool { return c.h.Ctx.Err() == nil && c.h.FSM.Partition(c.p.ID()) == c.p }
 
 // Bytes implements snapshot.Capture.
 func (c *capture) Bytes() (pinned, size int64) {
@@ -140,7 +141,7 @@ func (r *snapshotRead) get(ctx context.Context) error {
 			return err
 		}
 		if e.Version != 0 {
-			c.h.n.evictor.noteRead(c.h.id, &get, &Found{Code: space.OK})
+			c.h.n.evictor.noteRead(c.h.ID, &get, &Found{Code: space.OK})
 		}
 		r.reply.Found, r.bytes = append(r.reply.Found, e), r.bytes+len(e.Key)+len(e.Value)
 	}
@@ -178,7 +179,7 @@ func (c *capture) getArchived(ctx context.Context, get *Get, found *Found) error
 		return c.h.archiver.misses.read(ctx, c.p, get, found)
 	}
 	archived := false
-	err := c.h.inspect(ctx, func() {
+	err := c.h.Inspect(ctx, func() {
 		if archived = c.p.Archived(get.Space, get.Key); !archived {
 			if found.Entry, found.Code = c.p.Get(get.Space, get.Key); found.Code == space.CodeArchived {
 				found.Code = space.CodeNotFound
@@ -304,7 +305,7 @@ func (s *snapshotScan) inMemory(ctx context.Context, c *capture) bool {
 func (s *snapshotScan) archived(ctx context.Context, c *capture) bool {
 	q := Browse{
 		Space: s.Space, Partition: c.p.ID(), Template: s.Template, Predicate: s.Predicate, Behind: s.reply.Next.Behind,
-		Since: c.p.storeSeq(c.Info.Position.Seq), Limit: rpc.MaxMatched,
+		Since: c.p.StoreSeq(c.Info.Position.Seq), Limit: rpc.MaxMatched,
 	}
 	var page Browsed
 	a := &c.h.archiver
@@ -330,11 +331,11 @@ func (s *snapshotScan) archived(ctx context.Context, c *capture) bool {
 	return len(page.Next) == 0
 }
 
-// observe completes the observation of a read. before was made before the read, and now is no later.
-func (c *hostedPartition) observe(before space.Observation, get *Get, found *Found, now time.Time) {
+// completeObservation completes the observation of a read. before was made before the read, and now is no later.
+func completeObservation(c *group.Hosted, before space.Observation, get *Get, found *Found, now time.Time) {
 	after := c.Observe(get.Key)
 	found.Observation = snapshot.Observation{
-		Valid: true, Locked: before.Locked || after.Locked, Since: found.Entry.Version, Seq: before.Seq, Quiet: c.commits.Quiet(after.Commits, now),
+		Valid: true, Locked: before.Locked || after.Locked, Since: found.Entry.Version, Seq: before.Seq, Quiet: c.Commits.Quiet(after.Commits, now),
 	}
 	if found.Code != space.OK {
 		found.Observation.Since = after.Removed
@@ -343,14 +344,14 @@ func (c *hostedPartition) observe(before space.Observation, get *Get, found *Fou
 
 // readObserved is read for a Get that asks for an observation.
 func (h *groupReplica) readObserved(ctx context.Context, l *leadership, get *Get, found *Found, now time.Time) error {
-	p := h.fsm.partition(get.Partition)
+	p := h.FSM.Partition(get.Partition)
 	if p == nil {
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	before := p.Observe(get.Key)
 	err := h.read(ctx, l, get, found)
-	if h.fsm.partition(get.Partition) == p {
-		p.observe(before, get, found, now)
+	if h.FSM.Partition(get.Partition) == p {
+		completeObservation(p, before, get, found, now)
 	}
 	return err
 }

@@ -20,7 +20,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 	var current *groupReplica // the last one that has caught up
 	for _, l := range lookups {
 		h := n.replicaOf(state.Table[l.Partition])
-		if h != nil && h != current && (h.serving() != nil || state.Level >= space.LevelOnePhase && h.group.CatchUp(ctx)) {
+		if h != nil && h != current && (h.serving() != nil || state.Level >= space.LevelOnePhase && h.Raft.CatchUp(ctx)) {
 			current = h
 		}
 		if h == nil || h != current || !h.readUnconfirmed(&l.Get, &l.Found) {
@@ -32,7 +32,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 			router.MarkFromFollower(l)
 		}
 		n.monitor.Usage.Read(l.Space, l.Key)
-		n.evictor.noteRead(h.id, &l.Get, &l.Found)
+		n.evictor.noteRead(h.ID, &l.Get, &l.Found)
 	}
 	return rest
 }
@@ -41,7 +41,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 func (h *groupReplica) readUnconfirmed(get *Get, found *Found) bool {
 	return h.readReplica(get, found, func(deadline space.Time) bool {
 		if l := h.serving(); l != nil {
-			return deadline <= l.now(get.Partition)
+			return deadline <= l.Now(get.Partition)
 		}
 		now, known := router.EstimateClock(h.n.router, get.Partition)
 		return !known || deadline <= now
@@ -57,13 +57,13 @@ func (c commitNotices) Wanted(g GroupID) bool {
 
 func (c commitNotices) Append(dst []byte, g GroupID) []byte {
 	if h := c.n.replicaOf(g); h != nil {
-		return h.group.AppendCommitNotice(dst)
+		return h.Raft.AppendCommitNotice(dst)
 	}
 	return dst
 }
 
 func (c commitNotices) Note(g GroupID, notice []byte) {
 	if h := c.n.replicaOf(g); h != nil {
-		h.group.NoteCommit(notice)
+		h.Raft.NoteCommit(notice)
 	}
 }

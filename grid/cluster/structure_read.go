@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
@@ -67,9 +68,9 @@ func (ps *structurePins) add(pin *structurePin) {
 
 // readQueried is read for a Get with a query.
 func (h *groupReplica) readQueried(ctx context.Context, l *leadership, get *Get, found *Found) error {
-	p := h.fsm.partition(get.Partition)
+	p := h.FSM.Partition(get.Partition)
 	if p == nil {
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	if get.Query.Await {
 		if err := h.awaitStructure(ctx, p, get); err != nil {
@@ -84,7 +85,7 @@ func (h *groupReplica) readQueried(ctx context.Context, l *leadership, get *Get,
 
 // answerQuery adds the answer to a lookup that has found its entry. If the query is for a version that is gone, the
 // code becomes CodeConflict.
-func (h *groupReplica) answerQuery(ctx context.Context, p *hostedPartition, get *Get, found *Found) error {
+func (h *groupReplica) answerQuery(ctx context.Context, p *group.Hosted, get *Get, found *Found) error {
 	q := get.Query
 	if q.Await {
 		return nil
@@ -102,7 +103,7 @@ func (h *groupReplica) answerQuery(ctx context.Context, p *hostedPartition, get 
 	}
 	s := p.Elements(get.Space, &found.Entry)
 	if s == nil { // a command has come between
-		if err := h.inspect(ctx, func() {
+		if err := h.Inspect(ctx, func() {
 			found.Entry, found.Code = p.Get(get.Space, get.Key)
 			s = p.Elements(get.Space, &found.Entry)
 		}); err != nil {
@@ -124,7 +125,7 @@ func (h *groupReplica) answerQuery(ctx context.Context, p *hostedPartition, get 
 }
 
 // answerAtOnce is answerQuery for the fast paths. It reports whether found is usable.
-func (c *hostedPartition) answerAtOnce(get *Get, found *Found) bool {
+func answerAtOnce(c *group.Hosted, get *Get, found *Found) bool {
 	switch q := get.Query; {
 	case q.Await || q.Version != 0:
 		return false
@@ -139,10 +140,10 @@ func (c *hostedPartition) answerAtOnce(get *Get, found *Found) bool {
 }
 
 // awaitStructure is the long poll of a query with Await. It blocks for at most rpc.WaitSlice.
-func (h *groupReplica) awaitStructure(ctx context.Context, p *hostedPartition, get *Get) error {
+func (h *groupReplica) awaitStructure(ctx context.Context, p *group.Hosted, get *Get) error {
 	changed := make(chan struct{}, 1)
 	var stop func()
-	err := h.inspect(ctx, func() {
+	err := h.Inspect(ctx, func() {
 		e, _ := p.Get(get.Space, get.Key)
 		if !e.Kind.IsStructure() {
 			e.Version = 0
@@ -165,17 +166,17 @@ func (h *groupReplica) awaitStructure(ctx context.Context, p *hostedPartition, g
 	case <-changed:
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-h.ctx.Done():
+	case <-h.Ctx.Done():
 	}
 	// This also waits for the end of the command that has notified.
-	return h.inspect(context.WithoutCancel(ctx), stop)
+	return h.Inspect(context.WithoutCancel(ctx), stop)
 }
 
 func (n *localNode) Elements(id space.ID, key []byte, version space.Seq) *structure.Structure {
 	state := n.control.State()
 	partition := state.PartitionOf(id, key)
 	if h := n.replicaOf(state.Table[partition]); h != nil {
-		if p := h.fsm.partition(partition); p != nil {
+		if p := h.FSM.Partition(partition); p != nil {
 			if e, _ := p.Get(id, key); e.Version == version {
 				return p.Elements(id, &e)
 			}

@@ -19,7 +19,7 @@ func TestAStructureThatGoesDuringAReadIsNotFound(t *testing.T) {
 		r := g.nodes["a"].Router()
 		get := Get{Partition: at(r, "list"), Space: fillLimited(t, r), Key: []byte("list"), Query: &structure.Query{}}
 		h := g.nodes["a"].replicaOf(r.State().Table[get.Partition])
-		p := h.fsm.partition(get.Partition)
+		p := h.FSM.Partition(get.Partition)
 
 		push := structure.Encode(nil, &structure.Push{Values: [][]byte{{1}}})
 		one(t, r, "list", space.Op{Code: space.OpStructure, Space: get.Space, Key: get.Key, Value: push})

@@ -59,21 +59,21 @@ type loadMeter struct {
 
 // weigh returns the weights of the partitions, or nil if the group is closing or ctx has ended.
 func (m *loadMeter) weigh(ctx context.Context, h *groupReplica) (weights map[space.PartitionID]control.Weight) {
-	_ = h.group.Inspect(ctx, func() {
-		all := h.fsm.withFrozen()
+	_ = h.Raft.Inspect(ctx, func() {
+		all := h.FSM.WithFrozen()
 		if since := time.Since(m.at); since >= loadWindow {
 			m.loads = map[space.PartitionID]float64{}
 			for id, p := range all {
 				if !m.at.IsZero() {
-					m.loads[id] = float64(p.commands) / since.Seconds()
+					m.loads[id] = float64(p.Commands) / since.Seconds()
 				}
-				p.commands = 0
+				p.Commands = 0
 			}
 			m.at = time.Now()
 		}
 		weights = map[space.PartitionID]control.Weight{}
 		for id, p := range all {
-			weights[id] = control.Weight{Bytes: p.Status().Bytes, Load: m.loads[id], Stays: p.spilled()}
+			weights[id] = control.Weight{Bytes: p.Status().Bytes, Load: m.loads[id], Stays: p.Spilled()}
 		}
 	})
 	return weights
@@ -99,8 +99,8 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 		if err != nil {
 			continue
 		}
-		led := groupSurvey{Term: l.term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
-		led.addVoters(h.group, h.self)
+		led := groupSurvey{Term: l.Term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
+		led.addVoters(h.Raft, h.Self)
 		if why := l.loop.exchange.waits.Load(); why != nil {
 			led.Waits = *why
 		}

@@ -107,10 +107,10 @@ func (m memberViews) groupPositions(ctx context.Context, g GroupID, flush bool) 
 	}
 	var ids []byte
 	var positions []view.Position
-	for id, p := range h.fsm.all() {
+	for id, p := range h.FSM.All() {
 		seq := p.Changelog().Last()
 		ids = binary.AppendUvarint(ids, uint64(id))
-		positions = append(positions, view.Position{Position: space.Position{History: p.History(), Seq: seq}, LastChange: seq, Clock: l.now(id)})
+		positions = append(positions, view.Position{Position: space.Position{History: p.History(), Seq: seq}, LastChange: seq, Clock: l.Now(id)})
 	}
 	if flush {
 		h.flushCommit(ctx, l)
@@ -134,11 +134,11 @@ func parseGroupPositions(b []byte, all []view.Position) error {
 func (h *groupReplica) flushCommit(ctx context.Context, l *leadership) {
 	var sum uint64
 	var some space.PartitionID
-	for id, p := range h.fsm.all() {
+	for id, p := range h.FSM.All() {
 		sum, some = sum+uint64(p.Changelog().Last()), id
 	}
 	if l.flushed.Swap(sum) != sum && !h.singleVoter() {
-		_ = h.tick(ctx, l, some) // after a failure the followers learn it a little later
+		_ = l.Tick(ctx, some) // after a failure the followers learn it a little later
 	}
 }
 
@@ -152,7 +152,7 @@ func (m memberViews) Flush(ctx context.Context) {
 
 func (m memberViews) Leads(id space.PartitionID) (space.History, bool) {
 	if h := m.n.replicaOf(m.n.control.State().Table[id]); h != nil && h.serving() != nil {
-		if p := h.fsm.partition(id); p != nil {
+		if p := h.FSM.Partition(id); p != nil {
 			return p.History(), true
 		}
 	}
@@ -198,7 +198,7 @@ func (m memberViews) commitInGroup(ctx context.Context, g GroupID, def *space.De
 	if len(subs) == 0 {
 		return
 	}
-	for i, out := range h.propose(ctx, l, subs) {
+	for i, out := range l.Propose(ctx, subs) {
 		admitted[i].Reply, admitted[i].Err = out.Reply, out.Err
 	}
 }
@@ -206,9 +206,9 @@ func (m memberViews) commitInGroup(ctx context.Context, g GroupID, def *space.De
 // admitMerge is admit for a space.MergeCommand. Under backpressure it fails at once: the writes stay
 // pending, which in turn holds up their writers.
 func (h *groupReplica) admitMerge(ctx context.Context, l *leadership, def *space.Definition, x *view.Proposal, size int) error {
-	p := h.fsm.partition(x.Partition)
+	p := h.FSM.Partition(x.Partition)
 	if p == nil || p.History() != x.History {
-		return &NotLeaderError{Group: h.id}
+		return &NotLeaderError{Group: h.ID}
 	}
 	for _, id := range []space.ID{def.Origins, def.Collisions, def.ID} {
 		if err := h.ensureDefined(ctx, l, p, id); err != nil {

@@ -173,7 +173,7 @@ func (h *groupReplica) submitWaiting(ctx context.Context, l *leadership, subs []
 func (h *groupReplica) withConfirmation(subs []Submission) (_ []Submission, added bool) {
 	var c space.Command
 	for i, sub := range subs {
-		p := h.fsm.partition(sub.Partition)
+		p := h.FSM.Partition(sub.Partition)
 		if p == nil || p.Level() < space.LevelAtomic || space.DecodeCommand(&c, sub.Command) != nil || c.Ops[0].Flags&space.FlagConfirm != 0 {
 			continue
 		}
@@ -207,7 +207,7 @@ func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []S
 		case <-delivered:
 		case <-timer.C:
 		case <-ctx.Done():
-		case <-h.ctx.Done():
+		case <-h.Ctx.Done():
 		}
 	}
 	grace := absentGrace

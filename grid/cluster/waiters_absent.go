@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -86,13 +87,13 @@ func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
 	for _, id := range silent {
 		h.callers.releaseOf(id)
 	}
-	var commands []systemCommand
+	var commands []group.SystemCommand
 	for id, waiters := range overdue {
-		if p := h.fsm.partition(id); p != nil && p.Level() >= space.LevelAtomic {
-			commands = append(commands, systemCommand{id, space.ParkCommand(waiters)})
+		if p := h.FSM.Partition(id); p != nil && p.Level() >= space.LevelAtomic {
+			commands = append(commands, group.SystemCommand{Partition: id, Command: space.ParkCommand(waiters)})
 		}
 	}
-	err := h.proposeSystem(ctx, l, commands)
+	err := l.ProposeSystem(ctx, commands)
 	if err != nil {
 		l.expected = nil // check all waiters again
 	}
@@ -103,8 +104,8 @@ func (h *groupReplica) parkAbsent(ctx context.Context, l *leadership) error {
 // previous leader or with a partition that has moved here.
 func (h *groupReplica) expectCallers(ctx context.Context) error {
 	waiters := map[space.PartitionID]iter.Seq[space.Waiter]{}
-	err := h.inspect(ctx, func() {
-		for id, p := range h.fsm.all() {
+	err := h.Inspect(ctx, func() {
+		for id, p := range h.FSM.All() {
 			waiters[id] = p.Waiters()
 		}
 	})

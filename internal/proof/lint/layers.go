@@ -82,7 +82,7 @@ var restrictions = []restriction{
 	{pkg: "grid/internal/replica/...", only: []string{"grid/space/...", "internal/..."}},
 	{pkg: "grid/replica", only: []string{"grid/internal/replica"}},
 	{pkg: "grid/internal/view", only: []string{"grid/space", "grid/internal/pending", "internal/..."}},
-	{pkg: "grid/cluster/internal/...", only: append([]string{"grid/cluster/internal/..."}, clientSide...)},
+	{pkg: "grid/cluster/internal/...", only: append([]string{"grid/cluster/internal/...", "grid/internal/replica"}, clientSide...)},
 	{pkg: "grid/cluster/...", only: append([]string{"grid/internal/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
 
 	// Units and ports use the grid's public API, and no port imports another.

@@ -1,4 +1,4 @@
-package cluster
+package group
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
@@ -14,6 +15,17 @@ import (
 // The leader of group 1 is a timestamp oracle. It stamps its own commands from a counter, and the leaders of other
 // groups draw a stamp from it after a command has arrived and before they propose it. So a command that began after
 // another one became visible has the higher stamp, whatever the members' clocks say.
+
+// Coordinator is the group whose leader issues the commit stamps and makes all cuts.
+const Coordinator control.GroupID = 1
+
+// Oracle is a member's way to the commit stamps.
+type Oracle interface {
+	// Spaces returns the spaces whose commands get stamps. It does not block.
+	Spaces() *OrderedSpaces
+	// Draw returns a stamp that is issued after the call has begun.
+	Draw(ctx context.Context) (order.Stamp, error)
+}
 
 // stampNeed is the kind of commit stamp that a command gets.
 type stampNeed uint8
@@ -24,21 +36,21 @@ const (
 	freshStamp           // one that is drawn after the command has arrived
 )
 
-// orderedSpaces are the spaces that ordered sinks get, as of one control state.
-type orderedSpaces struct {
-	state *State
-	sinks bool // there is such a sink
-	ids   map[space.ID]bool
+// OrderedSpaces are the spaces that ordered sinks get, as of one control state.
+type OrderedSpaces struct {
+	State *control.State
+	Sinks bool // there is such a sink
+	Ids   map[space.ID]bool
 }
 
-// has reports whether a space is ordered. One that this member has not heard of yet may be.
-func (s *orderedSpaces) has(id space.ID) bool {
-	return s.sinks && (s.ids[id] || id > s.state.LastSpace)
+// Has reports whether a space is ordered. One that this member has not heard of yet may be.
+func (s *OrderedSpaces) Has(id space.ID) bool {
+	return s.Sinks && (s.Ids[id] || id > s.State.LastSpace)
 }
 
 // need returns the stamp that an encoded command needs. c is scratch space.
-func (s *orderedSpaces) need(sub *Submission, c *space.Command) stampNeed {
-	if sub.Partition == groupItself || space.DecodeCommand(c, sub.Command) != nil || len(c.Ops) == 0 {
+func (s *OrderedSpaces) need(sub *rpc.Submission, c *space.Command) stampNeed {
+	if sub.Partition == Itself || space.DecodeCommand(c, sub.Command) != nil || len(c.Ops) == 0 {
 		return noStamp
 	}
 	switch first := &c.Ops[0]; {
@@ -51,7 +63,7 @@ func (s *orderedSpaces) need(sub *Submission, c *space.Command) stampNeed {
 		return freshStamp // of a two-phase commit, whose other parts are not known here
 	}
 	for i := range c.Ops {
-		if o := &c.Ops[i]; o.Space != 0 && s.has(o.Space) && changesForClient(o) {
+		if o := &c.Ops[i]; o.Space != 0 && s.Has(o.Space) && changesForClient(o) {
 			return freshStamp
 		}
 	}
@@ -83,21 +95,21 @@ type stamper struct {
 }
 
 // nextLocked returns the stamp for a command of a group, or zero if none has been drawn yet.
-func (l *leadership) nextLocked(g GroupID) order.Stamp {
+func (l *Leadership) nextLocked(g control.GroupID) order.Stamp {
 	switch s := &l.stamps.latest; {
-	case g == coordinatingGroup:
-		s.Term, s.Count = l.term, s.Count+1
+	case g == Coordinator:
+		s.Term, s.Count = l.Term, s.Count+1
 	case !s.IsZero():
 		s.Sub++
 	}
 	return l.stamps.latest
 }
 
-// issue returns a new stamp of the oracle. The caller must confirm the leadership afterwards.
-func (l *leadership) issue() order.Stamp {
+// Issue returns a new stamp of the oracle. The caller must confirm the leadership afterwards.
+func (l *Leadership) Issue() order.Stamp {
 	l.stamps.mu.Lock()
 	defer l.stamps.mu.Unlock()
-	return l.nextLocked(coordinatingGroup)
+	return l.nextLocked(Coordinator)
 }
 
 // refresh makes latest a stamp that was issued after the call began. Concurrent callers share a request.
@@ -123,27 +135,30 @@ func (s *stamper) refresh(ctx context.Context, draw func(context.Context) (order
 	return nil
 }
 
-// stampNeeds returns the stamp that each command needs, or nil if none needs any. If one needs a fresh stamp, it waits
-// until the leadership has one.
-func (h *raftGroup) stampNeeds(ctx context.Context, l *leadership, subs []Submission) (needs []stampNeed, err error) {
-	spaces := h.order.spaces()
-	if !spaces.sinks {
-		return nil, nil
+// Stamps says which commands of a proposal get a commit stamp.
+type Stamps struct{ needs []stampNeed }
+
+// DrawStamps finds the commands that need a commit stamp. If one needs a fresh stamp, it waits until the leadership has
+// one. The stamps are assigned when the commands are queued, so that they rise in log order.
+func (l *Leadership) DrawStamps(ctx context.Context, subs []rpc.Submission) (Stamps, error) {
+	spaces := l.of.Order.Spaces()
+	if !spaces.Sinks {
+		return Stamps{}, nil
 	}
 	var c space.Command
 	most := noStamp
-	needs = make([]stampNeed, len(subs))
+	needs := make([]stampNeed, len(subs))
 	for i := range subs {
 		needs[i] = spaces.need(&subs[i], &c)
 		most = max(most, needs[i])
 	}
 	switch {
 	case most == noStamp:
-		return nil, nil
-	case most == freshStamp && h.id != coordinatingGroup:
-		if err := l.stamps.refresh(ctx, h.order.draw); err != nil {
-			return nil, fmt.Errorf("%w: no commit stamp from the leader of group %d: %w", ErrUnavailable, coordinatingGroup, rpc.WithoutDoubt(err))
+		return Stamps{}, nil
+	case most == freshStamp && l.of.ID != Coordinator:
+		if err := l.stamps.refresh(ctx, l.of.Order.Draw); err != nil {
+			return Stamps{}, fmt.Errorf("%w: no commit stamp from the leader of group %d: %w", rpc.ErrUnavailable, Coordinator, rpc.WithoutDoubt(err))
 		}
 	}
-	return needs, nil
+	return Stamps{needs}, nil
 }

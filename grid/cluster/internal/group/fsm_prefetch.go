@@ -1,8 +1,9 @@
-package cluster
+package group
 
 import (
 	"bytes"
 
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
@@ -10,13 +11,13 @@ import (
 const (
 	// aheadCommands is how many commands of a log entry are prefetched together.
 	aheadCommands = 32
-	// aheadOps is how many of their operations fit in the scratch buffer.
-	aheadOps = 512
+	// PrefetchOps is how many of their operations fit in the scratch buffer.
+	PrefetchOps = 512
 	// Commands larger than aheadBytes are skipped: their first entries would be evicted from the
 	// cache before use.
 	aheadBytes = 16 << 10
-	// aheadLeast is the smallest number of commands for which prefetching pays.
-	aheadLeast = 4
+	// PrefetchLeast is the smallest number of commands for which prefetching pays.
+	PrefetchLeast = 4
 )
 
 // commandPrefetcher decodes commands and prefetches their entries into the processor's cache before
@@ -31,16 +32,16 @@ type commandPrefetcher struct {
 
 // scan prefetches for the first of the remaining commands of a log entry, and returns how many it
 // covered. A command that does not decode is left for the partition to reject.
-func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartition, commands [][]byte) (n int) {
+func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*Hosted, commands [][]byte) (n int) {
 	l.forget()
-	if len(commands) < aheadLeast {
+	if len(commands) < PrefetchLeast {
 		return len(commands)
 	}
 	if l.ops == nil {
-		l.ops = make([]space.Op, 0, aheadOps)
+		l.ops = make([]space.Op, 0, PrefetchOps)
 	}
 	var first *space.Op // of the previous command; those of a hot-key batch all start with the same entry
-	for ; n < min(len(commands), aheadCommands) && len(l.ops) < aheadOps/2; n++ {
+	for ; n < min(len(commands), aheadCommands) && len(l.ops) < PrefetchOps/2; n++ {
 		b, c := commands[n], &l.commands[n]
 		parser := wire.NewParser(b)
 		p, _ := partitions[space.PartitionID(parser.Uvarint())], parser.Varint()
@@ -49,10 +50,10 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartiti
 		}
 		c.Ops = l.ops[len(l.ops):]
 		if space.DecodeCommand(c, b[len(b)-parser.Len():]) != nil {
-			c.Ops, l.ops = nil, l.ops[:aheadOps]
+			c.Ops, l.ops = nil, l.ops[:PrefetchOps]
 			continue
 		}
-		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), aheadOps)]
+		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), PrefetchOps)]
 		for i := range c.Ops {
 			if o := &c.Ops[i]; first == nil || !bytes.Equal(o.Key, first.Key) {
 				l.Add(p.Partition, o.Space, o.Key, true)
@@ -68,7 +69,7 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*hostedPartiti
 }
 
 // apply applies the nth command of the last scan.
-func (l *commandPrefetcher) apply(n int, p *hostedPartition, stamp space.Time, command []byte) []byte {
+func (l *commandPrefetcher) apply(n int, p *Hosted, stamp space.Time, command []byte) []byte {
 	if c := &l.commands[n]; len(c.Ops) > 0 {
 		return p.ApplyWith(&l.scratch, stamp, c)
 	}
@@ -84,12 +85,12 @@ func (l *commandPrefetcher) forget() {
 	l.ops, l.looked = l.ops[:0], 0
 }
 
-// fetch prefetches the entries of the first reads into the processor's cache. Any goroutine may call
+// Prefetch prefetches the entries of the first reads into the processor's cache. Any goroutine may call
 // it.
-func (h *groupFSM) fetch(gets []Get) {
+func (h *FSM) Prefetch(gets []rpc.Get) {
 	var ahead space.Lookahead
-	partitions := h.all()
-	for i := range gets[:min(len(gets), aheadOps)] {
+	partitions := h.All()
+	for i := range gets[:min(len(gets), PrefetchOps)] {
 		if p := partitions[gets[i].Partition]; p != nil {
 			ahead.Add(p.Partition, gets[i].Space, gets[i].Key, false)
 		}

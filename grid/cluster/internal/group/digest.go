@@ -1,11 +1,10 @@
-package cluster
+package group
 
 import (
 	"context"
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
@@ -20,14 +19,14 @@ const maxCuts = 1
 // counts as pause. When all partitions are verified back to back, the pauses add up, and each gets
 // the lower bound.
 const (
-	digestPatience = 200 * time.Millisecond
+	DigestPatience = 200 * time.Millisecond
 	digestLeisure  = 8 * time.Second
 )
 
-// digestWorker computes the state digests that the replicas of a group compare. At a digest mark in
+// DigestWorker computes the state digests that the replicas of a group compare. At a digest mark in
 // the log, the apply goroutine takes a copy-on-write snapshot of the partition, which copies page
 // tables but no entries. A background goroutine hashes it.
-type digestWorker struct {
+type DigestWorker struct {
 	cuts chan digestJob
 	done wake.Notifier
 
@@ -57,29 +56,23 @@ const (
 	digestDone
 )
 
-func (d *digestWorker) init() {
+// Init prepares the zero value for use.
+func (d *DigestWorker) Init() {
 	d.cuts = make(chan digestJob, maxCuts)
 	d.latest = map[space.PartitionID]digestAt{}
 }
 
-// marked handles a digest mark. It skips digests that will not be requested: those of a learner, and
-// those of a follower during a move, where only the leaders of the two groups compare.
-func (c *replicaVerifier) marked(p *space.Partition) {
-	mv, moving := control.ScaleOf(c.control.State()).MoveOf(c.id)
-	moving = moving && !mv.Decided && mv.Partition == p.ID()
-	if c.serving() == nil && (moving || c.opened.Load() && !c.members()[c.self]) {
-		c.digests.note(p.ID(), digestAt{mark: p.Marked(), state: digestSkipped})
-		return
-	}
-	c.digests.cut(p)
+// Skip records that a partition which has just been marked gets no digest.
+func (d *DigestWorker) Skip(p *space.Partition) {
+	d.note(p.ID(), digestAt{mark: p.Marked(), state: digestSkipped})
 }
 
-// cut snapshots a partition that has just been marked and queues it for hashing. Only the apply
+// Cut snapshots a partition that has just been marked and queues it for hashing. Only the apply
 // goroutine sends on cuts, so the send cannot block.
-func (d *digestWorker) cut(p *space.Partition) {
+func (d *DigestWorker) Cut(p *space.Partition) {
 	mark := p.Marked()
 	if len(d.cuts) == cap(d.cuts) {
-		d.note(p.ID(), digestAt{mark: mark, state: digestSkipped})
+		d.Skip(p)
 		return
 	}
 	d.note(p.ID(), digestAt{mark: mark, state: digestBegun})
@@ -87,7 +80,7 @@ func (d *digestWorker) cut(p *space.Partition) {
 }
 
 // note records the progress of a digest. It drops a finished digest if a newer mark has arrived.
-func (d *digestWorker) note(p space.PartitionID, at digestAt) {
+func (d *DigestWorker) note(p space.PartitionID, at digestAt) {
 	d.mu.Lock()
 	if old := d.latest[p]; at.state != digestDone || old.mark == at.mark {
 		d.latest[p] = at
@@ -96,9 +89,9 @@ func (d *digestWorker) note(p space.PartitionID, at digestAt) {
 	d.done.Notify()
 }
 
-// run hashes the queued snapshots until ctx ends. It holds turn while it hashes, so that a member
+// Run hashes the queued snapshots until ctx ends. It holds turn while it hashes, so that a member
 // computes one digest at a time.
-func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
+func (d *DigestWorker) Run(ctx context.Context, turn *sync.Mutex) {
 	for last := time.Now(); ; last = time.Now() {
 		select {
 		case <-ctx.Done():
@@ -106,7 +99,7 @@ func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 		case c := <-d.cuts:
 			came := time.Now()
 			turn.Lock()
-			job := pace.Begin(max(digestPatience, min(came.Sub(last), digestLeisure)-time.Since(came)))
+			job := pace.Begin(max(DigestPatience, min(came.Sub(last), digestLeisure)-time.Since(came)))
 			digest := c.image.DigestInSteps(job.Step)
 			turn.Unlock()
 			d.note(c.partition, digestAt{c.mark, digestDone, digest})
@@ -114,9 +107,9 @@ func (d *digestWorker) run(ctx context.Context, turn *sync.Mutex) {
 	}
 }
 
-// wait blocks until the digest of a partition at a mark is computed. known is false if this replica
+// Wait blocks until the digest of a partition at a mark is computed. known is false if this replica
 // skipped it or ctx ended first.
-func (d *digestWorker) wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
+func (d *DigestWorker) Wait(ctx context.Context, p space.PartitionID, mark uint64) (digest space.Digest, known bool) {
 	for {
 		done := d.done.Changed()
 		d.mu.Lock()

@@ -1,4 +1,4 @@
-package cluster
+package group
 
 import (
 	"bytes"
@@ -20,13 +20,13 @@ func TestLookingAheadChangesNothing(t *testing.T) {
 		define := space.DefineCommand(&space.Definition{ID: 1, Name: "s"})
 		p.Apply(0, &define)
 		twin.Apply(0, &define)
-		h.all()[id], twins = newHostedPartition(p), append(twins, twin)
+		h.All()[id], twins = newHostedPartition(p), append(twins, twin)
 	}
 	for entry := range 60 {
 		var commands, want [][]byte
 		for range 1 + draw.IntN(1<<draw.IntN(8)) {
 			id, command := space.PartitionID(draw.IntN(len(twins)+1)), drawnCommand(draw)
-			commands = append(commands, appendCommand(nil, id, space.Time(entry), command))
+			commands = append(commands, AppendCommand(nil, id, space.Time(entry), command))
 			if want = append(want, nil); int(id) < len(twins) {
 				want[len(want)-1] = twins[id].ApplyBytes(space.Time(entry), command)
 			}
@@ -39,7 +39,7 @@ func TestLookingAheadChangesNothing(t *testing.T) {
 	}
 	for id, twin := range twins {
 		var ours, theirs bytes.Buffer
-		if h.partition(space.PartitionID(id)).Image().Export(&ours) != nil || twin.Image().Export(&theirs) != nil || !bytes.Equal(ours.Bytes(), theirs.Bytes()) {
+		if h.Partition(space.PartitionID(id)).Image().Export(&ours) != nil || twin.Image().Export(&theirs) != nil || !bytes.Equal(ours.Bytes(), theirs.Bytes()) {
 			t.Errorf("partition %d differs", id)
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster
+package group
 
 import (
 	"bytes"
@@ -25,11 +25,11 @@ const maxTapBytes = 128 << 20
 // maxTappedBytes limits one command of a copy. The part of a one-phase commit comes with its reply.
 const maxTappedBytes = 3 * replica.MaxCommandBytes
 
-var errOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
+var ErrOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
 
-// commandTap buffers the applied commands of one partition until they are sent to the target.
-type commandTap struct {
-	partition space.PartitionID
+// CommandTap buffers the applied commands of one partition until they are sent to the target.
+type CommandTap struct {
+	Partition space.PartitionID
 
 	mu      sync.Mutex
 	stream  []byte
@@ -37,7 +37,7 @@ type commandTap struct {
 }
 
 // note appends a command. It runs on the apply goroutine.
-func (t *commandTap) note(stamp space.Time, command []byte) {
+func (t *CommandTap) note(stamp space.Time, command []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.invalid = t.invalid || len(t.stream) > maxTapBytes; t.invalid {
@@ -47,25 +47,25 @@ func (t *commandTap) note(stamp space.Time, command []byte) {
 	t.stream = wire.AppendBytes(binary.AppendVarint(t.stream, int64(stamp)), command)
 }
 
-// fills reports whether the backlog is so large that the copy must stop yielding to requests.
-func (t *commandTap) fills() bool {
+// Fills reports whether the backlog is so large that the copy must stop yielding to requests.
+func (t *CommandTap) Fills() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.invalid || len(t.stream) > maxTapBytes/32
 }
 
-func (t *commandTap) invalidate() {
+func (t *CommandTap) invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.invalid = true
 }
 
-// take drains the buffer. It fails if a command is missing.
-func (t *commandTap) take() ([]byte, error) {
+// Take drains the buffer. It fails if a command is missing.
+func (t *CommandTap) Take() ([]byte, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.invalid {
-		return nil, errOutrun
+		return nil, ErrOutrun
 	}
 	b := t.stream
 	t.stream = nil
@@ -90,7 +90,7 @@ type stagedCopy struct {
 }
 
 // add appends the bytes at an offset, and reports whether the copy now has them.
-func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
+func (c *stagedCopy) add(h *FSM, offset uint64, data []byte) bool {
 	if c.broken || offset != c.offset {
 		return !c.broken && offset+uint64(len(data)) == c.offset // a duplicate
 	}
@@ -108,15 +108,15 @@ func (c *stagedCopy) add(h *groupFSM, offset uint64, data []byte) bool {
 		}
 		c.rest = c.rest[len(c.rest)-parser.Len():]
 		c.p.ApplyBytes(stamp, command)
-		if h.marked != nil && c.p.Marked() != 0 {
-			h.marked(c.p)
+		if h.Marked != nil && c.p.Marked() != 0 {
+			h.Marked(c.p)
 		}
 	}
 	return !c.broken
 }
 
 // restore feeds a part to the coroutine, until the part is consumed or the export ends.
-func (c *stagedCopy) restore(h *groupFSM, part []byte) {
+func (c *stagedCopy) restore(h *FSM, part []byte) {
 	c.parts, c.rest = append(c.parts, part), part
 	if c.resume == nil {
 		c.resume, c.stop = iter.Pull(func(more func(struct{}) bool) {
@@ -129,7 +129,7 @@ func (c *stagedCopy) restore(h *groupFSM, part []byte) {
 				n := copy(b, c.rest)
 				c.rest = c.rest[n:]
 				return n, nil
-			}), h.spill)
+			}), h.Spill)
 			c.p, c.broken, c.parts = p, err != nil, nil
 		})
 	}
@@ -146,3 +146,14 @@ func (c *stagedCopy) close() {
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+// copyWriter appends to a copy.
+type copyWriter struct {
+	to  *stagedCopy
+	fsm *FSM
+}
+
+func (w copyWriter) Write(b []byte) (int, error) {
+	w.to.add(w.fsm, w.to.offset, b)
+	return len(b), nil
+}

@@ -1,0 +1,167 @@
+package group
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
+)
+
+// stampBytes is the maximum size of the header that AppendCommand writes.
+const stampBytes = 3 + 10
+
+// stampBuffers pools the buffers that hold stamped commands during a proposal. Buffers larger than
+// maxStampBuffer are not reused.
+var stampBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+const maxStampBuffer = 2 * hotkey.MaxBatchBytes
+
+// Propose proposes encoded commands in order, stamped with the leader's time, and
+// returns their outcomes.
+func (l *Leadership) Propose(ctx context.Context, subs []rpc.Submission) []rpc.Outcome {
+	stamps, err := l.DrawStamps(ctx, subs)
+	if err != nil {
+		return slices.Repeat([]rpc.Outcome{{Err: err}}, len(subs))
+	}
+	return l.ProposeStamped(ctx, subs, stamps)
+}
+
+// ProposeStamped is Propose for commands whose commit stamps have been drawn. It blocks until they are applied on this
+// replica, or ctx ends.
+func (l *Leadership) ProposeStamped(ctx context.Context, subs []rpc.Submission, stamps Stamps) []rpc.Outcome {
+	if len(subs) == 0 {
+		return nil
+	}
+	size := 0
+	for i := range subs {
+		size += len(subs[i].Command) + stampBytes
+	}
+	room := stampBuffers.Get().(*[]byte)
+	w := &outcomeCollector{outs: make([]rpc.Outcome, len(subs)), left: len(subs), done: make(chan struct{}), submitted: time.Now()}
+	buf := l.enqueue(slices.Grow((*room)[:0], size), subs, stamps.needs, w)
+	outs := w.wait(ctx)
+	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
+		stampBuffers.Put(room)
+	}
+	return outs
+}
+
+// enqueue appends the commands to buf in their log format, and queues them for the log. needs is nil if
+// none gets a commit stamp.
+func (l *Leadership) enqueue(buf []byte, subs []rpc.Submission, needs []stampNeed, w *outcomeCollector) []byte {
+	h := l.of
+	if needs != nil {
+		l.stamps.mu.Lock()
+		defer l.stamps.mu.Unlock()
+	}
+	for i := range subs {
+		var commit order.Stamp
+		if i < len(needs) && needs[i] != noStamp {
+			commit = l.nextLocked(h.ID)
+		}
+		at := len(buf)
+		buf = l.appendStamped(buf, &subs[i], w.submitted, commit)
+		h.Raft.SubmitFor(w, buf[at:len(buf):len(buf)], func(reply []byte, err error) {
+			err = h.Translate(err)
+			if err == nil && len(reply) == 0 {
+				err = &rpc.NotLeaderError{Group: h.ID} // the partition is not here
+			}
+			// The next entry is not proposed before this returns, so the last applied entry is the command's.
+			out := rpc.Applied(reply, h.Raft.Applied())
+			out.Err = err
+			w.finish(i, out)
+		})
+	}
+	return buf
+}
+
+// appendStamped appends a command in its log format, stamped with the leader's time at now, and with a commit stamp
+// unless that is zero.
+func (l *Leadership) appendStamped(dst []byte, sub *rpc.Submission, now time.Time, commit order.Stamp) []byte {
+	var parts []space.Part
+	if sub.Partition != Itself {
+		parts = space.PartsOf(make([]space.Part, 0, usualParts), sub.Command)
+	}
+	if len(parts) == 0 {
+		return space.AppendStamped(AppendCommand(dst, sub.Partition, l.At(sub.Partition, now), nil), commit, sub.Command)
+	}
+	dst = binary.AppendUvarint(AppendCommand(dst, severalPartitions, 0, nil), uint64(sub.Partition))
+	dst = binary.AppendUvarint(dst, uint64(1+len(parts)))
+	dst = binary.AppendVarint(dst, int64(l.At(sub.Partition, now)))
+	for _, part := range parts {
+		dst = binary.AppendVarint(dst, int64(l.At(part.Partition, now)))
+	}
+	return space.AppendStamped(dst, commit, sub.Command)
+}
+
+// SystemCommand is a command of the grid itself, which passes no check and no admission.
+type SystemCommand struct {
+	Partition space.PartitionID
+	Command   space.Command
+}
+
+// ProposeSystem proposes the grid's own commands and returns the first error.
+func (l *Leadership) ProposeSystem(ctx context.Context, commands []SystemCommand) error {
+	subs := make([]rpc.Submission, len(commands))
+	for i := range commands {
+		subs[i] = rpc.Submission{Partition: commands[i].Partition, Command: commands[i].Command.Append(nil)}
+	}
+	for _, out := range l.Propose(ctx, subs) {
+		if out.Err != nil {
+			return out.Err
+		}
+	}
+	return nil
+}
+
+// outcomeCollector collects the outcomes of commands that were submitted together.
+type outcomeCollector struct {
+	mu   sync.Mutex
+	outs []rpc.Outcome
+	left int
+	done chan struct{}
+
+	submitted time.Time
+	gaveUp    atomic.Bool
+}
+
+// GaveUp implements replica.Caller. It holds for all commands from one moment on, so none overtakes a dropped one.
+func (w *outcomeCollector) GaveUp() bool { return w.gaveUp.Load() }
+
+func (w *outcomeCollector) finish(i int, out rpc.Outcome) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.outs[i] = out
+	if w.left--; w.left == 0 {
+		close(w.done)
+	}
+}
+
+// wait blocks until all outcomes are known or ctx ends. Commands without an outcome by then may still
+// take effect, and get an indeterminate error.
+func (w *outcomeCollector) wait(ctx context.Context) []rpc.Outcome {
+	select {
+	case <-w.done:
+		return w.outs
+	case <-ctx.Done():
+	}
+	// A caller that leaves sooner has not wanted the answer, and may still expect the effect.
+	w.gaveUp.Store(time.Since(w.submitted) >= admission.MinPatience)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	outs := append([]rpc.Outcome(nil), w.outs...)
+	for i := range outs {
+		if outs[i].Reply == nil && outs[i].Err == nil {
+			outs[i].Err = rpc.Indeterminate(context.Cause(ctx))
+		}
+	}
+	return outs
+}
