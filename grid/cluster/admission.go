@@ -223,11 +223,3 @@ func (p *searchPacer) step(ctx context.Context) error {
 	}
 	return beginLong(ctx, p.long, &p.slice)
 }
-
-func isLarge(subs []Submission) bool {
-	size := 0
-	for i := range subs {
-		size += len(subs[i].Command)
-	}
-	return size >= largeRequestBytes
-}

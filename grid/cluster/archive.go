@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -229,10 +230,13 @@ func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]Get {
 	return by
 }
 
-// loads returns the commands that load the archived entries needed by subs from this member's store.
+// Loads returns the commands that load the archived entries needed by subs from this member's store.
 // It is optimistic and does not wait for the store. If the store lags, Apply rejects the commands
-// that need the entries, and submitLoaded retries them.
-func (a *archiver) loads(ctx context.Context, subs []Submission) []Submission {
+// that need the entries, and RetryMissing retries them. Rows that a reader loads on a miss are loaded before it returns.
+func (a *archiver) Loads(ctx context.Context, l *group.Leadership, subs []Submission) []Submission {
+	if len(a.Control.State().Readers) > 0 {
+		a.misses.loadFor(ctx, l, subs)
+	}
 	var loads []Submission
 	for p, ops := range a.FSM.OpsIn(subs, (*group.Hosted).Archives) {
 		for id, gets := range unknownKeys(p, ops) {
@@ -293,6 +297,32 @@ func (a *archiver) fetchLoad(ctx context.Context, p *group.Hosted, gets []Get) (
 	}
 	c := a.loadCommand(gets[0].Space, at, gets, found)
 	return Submission{Partition: p.ID(), Command: c.Append(nil)}, gets[len(found):], nil
+}
+
+// RetryMissing retries the commands that were rejected because they need archived entries, and replaces their outcomes.
+// Retries for different partitions run concurrently.
+func (a *archiver) RetryMissing(ctx context.Context, l *group.Leadership, subs []Submission, outs []Outcome) {
+	var again map[space.PartitionID][]int
+	for i := range subs {
+		if outs[i].Err == nil && space.Needs(outs[i].Reply) {
+			if again == nil {
+				again = map[space.PartitionID][]int{}
+			}
+			again[subs[i].Partition] = append(again[subs[i].Partition], i)
+		}
+	}
+	if again == nil {
+		return
+	}
+	var wg sync.WaitGroup
+	for _, places := range again {
+		wg.Go(func() {
+			for _, i := range places {
+				outs[i] = a.submitLoaded(ctx, l, subs[i])
+			}
+		})
+	}
+	wg.Wait()
 }
 
 // submitLoaded retries a command that was rejected because it needs archived entries. It proposes the

@@ -69,9 +69,9 @@ func (a *archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
 	return c, crowded
 }
 
-// awaitMemory blocks until the spaces that a command grows are below archiveHold. It fails with space.CodeFull at until
+// Admit blocks until the spaces that a command grows are below archiveHold. It fails with space.CodeFull at until
 // or when ctx ends, and at once if eviction cannot help.
-func (a *archiver) awaitMemory(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
+func (a *archiver) Admit(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
 	var checked []space.ID
 	for partition, part := range group.PartsOf(home, c) {
 		p := a.FSM.Partition(partition)

@@ -113,7 +113,7 @@ func (d *directAccess) enter(g GroupID) bool {
 	return true
 }
 
-// restrictsWrites reports whether writes must pass admit, because it may hold them back or refuse them.
+// restrictsWrites reports whether writes must pass the gates of write.go, because one may hold them back or refuse them.
 func (h *groupReplica) restrictsWrites() bool {
 	return h.backpressure.Load() != nil || h.n.pressures.active()
 }

@@ -57,17 +57,18 @@ func (e *evictor) init(n *localNode) {
 	e.uses.n, e.uses.due, e.uses.peers = n, make(chan struct{}, 1), map[MemberID]*unsentUses{}
 }
 
-// admit blocks until the spaces that a command grows are below evictHold. It fails with space.CodeFull at until or when
-// ctx ends, and at once if nothing can be deleted.
-func (e *evictor) admit(ctx context.Context, h *groupReplica, home space.PartitionID, c *space.Command, until time.Time) error {
+// Admit blocks until the spaces that a command grows are below evictHold. It fails with space.CodeFull at until or when
+// ctx ends, and at once if nothing can be deleted. It records the uses of a command that it admits.
+func (e *evictor) Admit(ctx context.Context, h *group.Group, home space.PartitionID, c *space.Command, until time.Time) error {
 	for _, id := range e.crowded(c.Ops) {
-		if growth.Of(c.Ops) < growth.Adds || !grows(&h.Group, home, c, id) {
+		if growth.Of(c.Ops) < growth.Adds || !grows(h, home, c, id) {
 			continue
 		}
 		if err := e.awaitRoom(ctx, id, until); err != nil {
 			return err
 		}
 	}
+	e.noteOps(h.ID, c.Ops)
 	return nil
 }
 

@@ -253,36 +253,6 @@ func (h *groupReplica) servingGroup() *group.Leadership {
 	return nil
 }
 
-// submitAdmitted proposes client commands in order and returns their outcomes. Commands that load the
-// archived entries they need go directly before them. A command that still lacks an entry is retried;
-// retries for different partitions run concurrently.
-func (h *groupReplica) submitAdmitted(ctx context.Context, l *leadership, subs []Submission) []Outcome {
-	if len(h.Control.State().Readers) > 0 {
-		h.archiver.misses.loadFor(ctx, l.Leadership, subs)
-	}
-	loads := h.archiver.loads(ctx, subs)
-	outs := l.Propose(ctx, append(loads, subs...))[len(loads):]
-	var again map[space.PartitionID][]int
-	for i := range subs {
-		if outs[i].Err == nil && space.Needs(outs[i].Reply) {
-			if again == nil {
-				again = map[space.PartitionID][]int{}
-			}
-			again[subs[i].Partition] = append(again[subs[i].Partition], i)
-		}
-	}
-	var wg sync.WaitGroup
-	for _, places := range again {
-		wg.Go(func() {
-			for _, i := range places {
-				outs[i] = h.archiver.submitLoaded(ctx, l.Leadership, subs[i])
-			}
-		})
-	}
-	wg.Wait()
-	return outs
-}
-
 // storeSource is the StoreSource of one partition. It looks the partition up on every call, so it
 // stays valid when a snapshot is restored.
 type storeSource struct {

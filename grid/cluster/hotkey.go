@@ -62,12 +62,12 @@ func (x *hotKeyLeader) Clock(id space.PartitionID, now time.Time) space.Time { r
 
 func (x *hotKeyLeader) Admit(ctx context.Context, sub Submission, scratch []space.Op, until time.Time) ([]space.Op, error) {
 	c := space.Command{Ops: scratch}
-	err := x.h.admit(ctx, x.l, &sub, &c, until)
+	err := x.h.accept(ctx, x.l, &sub, &c, until)
 	return c.Ops, err
 }
 
 func (x *hotKeyLeader) Submit(ctx context.Context, subs []Submission) []Outcome {
-	return x.h.submit(ctx, x.l, subs)
+	return x.h.commit(ctx, x.l, subs)
 }
 
 func (x *hotKeyLeader) Locks() *keylock.Table { return &x.h.locks.Table }

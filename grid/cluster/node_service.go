@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 const (
@@ -90,158 +88,6 @@ func (n *localNode) Await(ctx context.Context, g GroupID) error {
 		}
 	}
 }
-
-func (n *localNode) Submit(ctx context.Context, g GroupID, subs []Submission) []Outcome {
-	outs := make([]Outcome, len(subs))
-	h, l, err := n.leading(g)
-	if err != nil {
-		for i := range outs {
-			outs[i].Err = err
-		}
-		return outs
-	}
-	if isLarge(subs) {
-		var slice admission.Slice
-		if err := beginLong(ctx, h.largeRequests, &slice); err != nil {
-			return slices.Repeat([]Outcome{{Err: err}}, len(subs))
-		}
-		defer slice.End()
-	}
-	var c space.Command
-	good := make([]Submission, 0, len(subs))
-	places := make([]int, 0, len(subs))
-	var ids []waitingCommand // the blocking commands
-	until, gate := n.backpressureDeadline(), lockGate{locks: &h.locks}
-	for i, sub := range subs {
-		switch err := h.admit(ctx, l, &sub, &c, until); {
-		case err == nil:
-			for id, part := range group.PartsOf(sub.Partition, &c) {
-				h.hotKeys.Yield(ctx, id, part.Ops)
-			}
-			if outs[i].Reply = gate.pass(i, &sub, &c); outs[i].Reply != nil {
-				continue
-			}
-		case errors.Is(err, errPartElsewhere):
-			gate.abortCommit(i, &sub, &c, 0, space.CodeUnprepared)
-		case i == 0 && isLockRequest(&c): // it is no valid command, since it must never be proposed
-			return h.lockKeys(ctx, l, subs)
-		default:
-			outs[i].Err = err
-			continue
-		}
-		n.monitor.Usage.Ops(c.Ops, false)
-		good, places = append(good, sub), append(places, i)
-		if c.Ops[0].Wait > 0 {
-			ids = append(ids, waitingCommand{sub.Partition, c.Session, c.Sequence})
-		}
-	}
-	if len(ids) > 0 && len(ids) == len(subs) {
-		return h.submitWaiting(ctx, l, subs, ids)
-	}
-	if err := gate.wait(ctx); err != nil {
-		return slices.Repeat([]Outcome{{Err: err}}, len(subs))
-	}
-	for i, out := range h.submit(ctx, l, good) {
-		outs[places[i]] = out
-	}
-	gate.done(outs)
-	return outs
-}
-
-// admit validates a client's command before it is proposed. The command must be well formed and
-// contain only client operations, and its partition must be hosted here and own its keys. Under
-// backpressure, admit blocks until there is capacity or until the given time. c is scratch space.
-func (h *groupReplica) admit(ctx context.Context, l *leadership, sub *Submission, c *space.Command, until time.Time) error {
-	if err := checkCommand(sub.Command, c); err != nil {
-		return err
-	}
-	if c.Session == 0 {
-		return &space.Error{Code: space.CodeInvalid, Detail: "a command without a session", Hint: "say hello first"}
-	}
-	if c.Isolated && h.n.control.State().Level < space.LevelAtomic {
-		// A replica of an earlier release could not decode it. The client retries: it has
-		// seen the level raised before this member has.
-		return fmt.Errorf("%w: an isolated command needs level %d", ErrUnavailable, space.LevelAtomic)
-	}
-	p := h.FSM.Partition(sub.Partition)
-	if p == nil {
-		return &NotLeaderError{Group: h.ID}
-	}
-	err := h.checkPressure(sub.Partition, c)
-	switch {
-	case err != nil:
-	case len(c.Parts) > 0:
-		err = h.admitOnePhase(ctx, l, sub, c, until)
-	default:
-		err = h.admitOps(ctx, l, p, c, len(sub.Command), until)
-	}
-	if err != nil {
-		return err
-	}
-	if err := h.n.evictor.admit(ctx, h, sub.Partition, c, until); err != nil {
-		return err
-	}
-	h.n.evictor.noteOps(h.ID, c.Ops)
-	return h.archiver.awaitMemory(ctx, sub.Partition, c, until)
-}
-
-// admitOps is the part of admit that concerns one partition. size is the command's, in bytes.
-func (h *groupReplica) admitOps(ctx context.Context, l *leadership, p *group.Hosted, c *space.Command, size int, until time.Time) error {
-	if first := &c.Ops[0]; first.Code == space.OpPrepare && p.Level() < space.LevelSnapshots && (first.Flags&space.FlagCommit != 0 || slices.ContainsFunc(c.Ops, isStep)) {
-		// The partition would only prepare it, or refuse it. Its level follows the grid's shortly.
-		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
-	}
-	if len(c.Ops) > space.MaxOps && p.Level() < space.LevelOnePhase { // a replica of an earlier release could not decode it
-		return fmt.Errorf("%w: a commit of more than %d operations needs level %d", ErrUnavailable, space.MaxOps, space.LevelOnePhase)
-	}
-	if p.Level() < space.LevelStructures && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }) {
-		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
-	}
-	if h.n.control.State().Level < space.LevelOrdered && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Place.Write != 0 }) {
-		return fmt.Errorf("%w: the places of writes need level %d", ErrUnavailable, space.LevelOrdered)
-	}
-	if err := h.awaitCapacity(ctx, p.ID(), c, size, until); err != nil {
-		return err
-	}
-	if err := h.ensureAllDefined(ctx, l, p, c.Ops); err != nil {
-		return err
-	}
-	if err := checkPlacement(h.n.control.State(), p, c.Ops); err != nil {
-		return err
-	}
-	if err := h.checkModes(p, c.Ops); err != nil {
-		return err
-	}
-	for i := range c.Ops {
-		if err := h.checkPredicateLevel(p, c.Ops[i].Predicate); err != nil {
-			return err
-		}
-	}
-	return admitSourced(h.n.control.State(), p, c)
-}
-
-// checkModes applies the rules of replicated and eventual spaces. Call it after ensureAllDefined: a member has no
-// view of a space that it has not heard of.
-func (h *groupReplica) checkModes(p *group.Hosted, ops []space.Op) error {
-	last := h.n.control.State().LastSpace
-	for i := range ops {
-		if ops[i].Space <= last {
-			continue
-		}
-		// An earlier leader has defined the space in the partition, and this member's control state lags.
-		if def := p.Definition(ops[i].Space); def != nil {
-			if err := def.CheckMode(&ops[i]); err != nil {
-				return err
-			}
-		}
-	}
-	if views := h.n.views.Table(); views != nil {
-		return views.Admit(ops)
-	}
-	return nil
-}
-
-func isStep(o space.Op) bool { return o.Code == space.OpStep }
 
 func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get) ([]Found, error) {
 	if err := n.refuseSealed(); err != nil {
@@ -591,12 +437,3 @@ func (n *localNode) invokeOnLeader(ctx context.Context, g GroupID, call *Invocat
 }
 
 func (n *localNode) Refresh(ctx context.Context) error { return n.refresh(ctx) }
-
-// checkCommand decodes and validates a client's command before it is proposed, so that a malicious
-// client cannot violate the assumptions that replicas make when they apply it.
-func checkCommand(b []byte, c *space.Command) error {
-	if err := space.DecodeCommand(c, b); err != nil {
-		return err
-	}
-	return c.Validate()
-}

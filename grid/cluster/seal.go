@@ -19,35 +19,6 @@ func (n *localNode) refuseSealed() error {
 	return rpc.Sealed(n.monitor.Seal.State().Refusal(seal.Request))
 }
 
-// submit proposes those of the client commands that the gate admits, and returns the outcomes of all.
-func (h *groupReplica) submit(ctx context.Context, l *leadership, subs []Submission) []Outcome {
-	state := h.n.monitor.Seal.State()
-	if state == nil {
-		return h.submitAdmitted(ctx, l, subs)
-	}
-	if state.Refusal(seal.Claim) == nil {
-		return h.withholdIfSealed(h.submitAdmitted(ctx, l, subs))
-	}
-	outs := make([]Outcome, len(subs))
-	var admitted []Submission
-	var c space.Command
-	for i := range subs {
-		if outs[i].Err = space.DecodeCommand(&c, subs[i].Command); outs[i].Err == nil {
-			outs[i].Err = rpc.Sealed(state.Refusal(useOf(c.Ops)))
-		}
-		if outs[i].Err == nil {
-			admitted = append(admitted, subs[i])
-		}
-	}
-	answers := h.withholdIfSealed(h.submitAdmitted(ctx, l, admitted))
-	for i := range outs {
-		if outs[i].Err == nil {
-			outs[i], answers = answers[0], answers[1:]
-		}
-	}
-	return outs
-}
-
 // useOf classifies a command for the gate.
 func useOf(ops []space.Op) seal.Use {
 	begins := func(o space.Op) bool {
@@ -60,18 +31,6 @@ func useOf(ops []space.Op) seal.Use {
 		return seal.Request
 	}
 	return seal.Settle
-}
-
-// withholdIfSealed makes outcomes unknown if the gate has closed, since the next primary may lack those commands.
-func (h *groupReplica) withholdIfSealed(outs []Outcome) []Outcome {
-	if err := rpc.SealedAfter(h.n.monitor.Seal.State().Refusal(seal.Settle)); err != nil {
-		for i := range outs {
-			if outs[i].Err == nil {
-				outs[i] = Outcome{Err: err}
-			}
-		}
-	}
-	return outs
 }
 
 // allowsDirect reports whether the in-place path is open. It has no second check. A switch needs none, because its cut waits for

@@ -198,7 +198,7 @@ func (h *groupReplica) awaitAnswers(ctx context.Context, l *leadership, subs []S
 		}
 		cs = append(cs, c)
 	}
-	outs = h.submit(ctx, l, subs)
+	outs = h.commit(ctx, l, subs)
 	waits := func(out Outcome) bool { return out.Err == nil && space.Waits(out.Reply) }
 	if len(cs) == len(ids) && !slices.ContainsFunc(outs, func(out Outcome) bool { return !waits(out) }) && h.serving() != nil {
 		timer := time.NewTimer(rpc.WaitSlice)
