@@ -62,7 +62,7 @@ func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Agg
 	}
 	if level == Local {
 		l = nil // use the applied state, regardless of the leader's clock
-	} else if rpc.CountsAll(&q) || q.Archive || n.control.State().Level < space.LevelSnapshots { // otherwise the client turns to a snapshot
+	} else if rpc.CountsAll(&q) || q.Archive || n.Cluster.State().Level < space.LevelSnapshots { // otherwise the client turns to a snapshot
 		if err := h.awaitMatches(ctx, q.Partitions, q.Space, q.Template, q.Predicate); err != nil {
 			return Aggregated{}, err
 		}
@@ -79,7 +79,7 @@ func (n *localNode) Aggregate(ctx context.Context, g GroupID, level Level, q Agg
 
 // aggregate aggregates as many leading partitions of q as fit into one time slice.
 func (h *groupReplica) aggregate(ctx context.Context, l *leadership, q *Aggregate) (total *aggregate.Partial, done int, err error) {
-	pass, err := h.n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
+	pass, err := h.n.Cluster.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -318,3 +319,18 @@ func NewRemoteTopology(dial wire.Dialer, addrs []string) *RemoteTopology {
 // ErrStoreMoved is returned when a replica must load a partition from its member's store at a given
 // position, but the store is at a different one.
 var ErrStoreMoved = group.ErrStoreMoved
+
+// Types of package [membership], which documents them.
+type (
+	StoredGrid      = membership.StoredGrid
+	StoredPartition = membership.StoredPartition
+)
+
+// DefaultSpace is the name of the space that every new cluster starts with.
+const DefaultSpace = membership.DefaultSpace
+
+// Errors of package [membership], which documents them.
+var (
+	ErrDamaged   = membership.ErrDamaged
+	ErrStoreLost = membership.ErrStoreLost
+)

@@ -70,8 +70,8 @@ type storeClient interface {
 	lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error)
 	browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error)
 	report(g GroupID) []space.Watermark
-	call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
-	seemsAlive(m MemberID) bool
+	Call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
+	SeemsAlive(m MemberID) bool
 	shortOfMemory() bool
 	useOf(id space.ID, limit int64) spaceUse
 	pinnedEverywhere(ctx context.Context, id space.ID) bool
@@ -84,17 +84,17 @@ func (a *archiver) beginTerm() {
 
 // lookup reads entries from a member's store.
 func (n *localNode) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
-	if m == n.name {
-		archive, ok := n.cfg.Store.(Archive)
-		if !ok {
-			return nil, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
+	if m == n.ID {
+		archive := n.ext.archive
+		if archive == nil {
+			return nil, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.ID)
 		}
 		if err := n.checkNothingUnfinished(ctx, gets[0].Partition); err != nil {
 			return nil, space.Position{}, err
 		}
 		return archive.Lookup(ctx, gets, maxLookupBytes)
 	}
-	b, err := n.call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, Local, gets))
+	b, err := n.Call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, Local, gets))
 	if err != nil {
 		return nil, space.Position{}, err
 	}
@@ -113,7 +113,7 @@ func (n *localNode) answerLookup(ctx context.Context, body []byte) ([]byte, erro
 	if err != nil {
 		return nil, rpc.Malformed(err)
 	}
-	found, at, err := n.lookup(ctx, n.name, gets)
+	found, at, err := n.lookup(ctx, n.ID, gets)
 	if err != nil {
 		return nil, err
 	}
@@ -362,9 +362,9 @@ func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Subm
 // Stored implements StoreSource. It waits up to storedTime for a store that has reached at.
 func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
 	n, p := s.h.n, s.h.FSM.PartitionOrFrozen(s.id)
-	archive, ok := n.cfg.Store.(Archive)
-	if !ok || p == nil {
-		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
+	archive := n.ext.archive
+	if archive == nil || p == nil {
+		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.ID)
 	}
 	waits, cancel := context.WithTimeout(ctx, storedTime)
 	defer cancel()
@@ -386,7 +386,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *group.Hos
 	_, doubted := s.h.suspectStores.Load(s.id)
 	reason := errAlone
 	for _, m := range s.h.archiver.stores(s.id) {
-		if m == n.name && (doubted || !s.external) {
+		if m == n.ID && (doubted || !s.external) {
 			continue
 		}
 		err := n.readStore(ctx, m, s.id, func(r io.Reader) error {
@@ -410,12 +410,12 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *group.Hos
 
 // readStore passes a member's export of a partition to read.
 func (n *localNode) readStore(ctx context.Context, m MemberID, p space.PartitionID, read func(io.Reader) error) error {
-	if m != n.name {
-		stream, err := n.exportOf(ctx, m, p)
+	if m != n.ID {
+		stream, err := n.ExportOf(ctx, m, p)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = stream.stream.Close() }() // discards the unread rest
+		defer func() { _ = stream.Close() }() // discards the unread rest
 		return read(stream)
 	}
 	in, out := io.Pipe()

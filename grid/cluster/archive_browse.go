@@ -53,7 +53,7 @@ func (n *localNode) Browse(ctx context.Context, g GroupID, level Level, q Browse
 	if _, code := p.Get(q.Space, nil); code == space.CodeLoading {
 		return Browsed{Code: code}, nil
 	}
-	f, err := h.n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
+	f, err := h.n.Cluster.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return Browsed{}, err
 	}
@@ -128,10 +128,10 @@ func (h *groupReplica) refresh(ctx context.Context, l *leadership, p *group.Host
 
 // browse scans one page of a member's store.
 func (n *localNode) browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error) {
-	if m != n.name {
+	if m != n.ID {
 		bare := *q
 		bare.Spec = nil // the requester must refresh the entries before it aggregates them
-		b, err := n.call(ctx, m, rpc.CallBrowseStore, rpc.EncodeBrowse(0, Local, &bare))
+		b, err := n.Call(ctx, m, rpc.CallBrowseStore, rpc.EncodeBrowse(0, Local, &bare))
 		if err != nil {
 			return Browsed{}, space.Position{}, err
 		}
@@ -140,11 +140,11 @@ func (n *localNode) browse(ctx context.Context, m MemberID, q *Browse) (Browsed,
 		found, err := rpc.ParseBrowsed(b[len(b)-p.Len():])
 		return found, at, rpc.Damaged(err)
 	}
-	archive, ok := n.cfg.Store.(Archive)
-	if !ok {
-		return Browsed{}, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.name)
+	archive := n.ext.archive
+	if archive == nil {
+		return Browsed{}, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.ID)
 	}
-	f, err := n.control.State().NewFilter(q.Space, q.Template, q.Predicate)
+	f, err := n.Cluster.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return Browsed{}, space.Position{}, err
 	}
@@ -159,7 +159,7 @@ func (n *localNode) answerBrowse(ctx context.Context, body []byte) ([]byte, erro
 	if err != nil {
 		return nil, rpc.Malformed(err)
 	}
-	b, at, err := n.browse(ctx, n.name, &q)
+	b, at, err := n.browse(ctx, n.ID, &q)
 	if err != nil {
 		return nil, err
 	}

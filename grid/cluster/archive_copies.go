@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -75,7 +76,7 @@ func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica)
 		return false
 	}
 	for _, r := range replicas {
-		if len(need) > 0 && a.member.seemsAlive(r.Member) && !a.storeHas(ctx, r, need) {
+		if len(need) > 0 && a.member.SeemsAlive(r.Member) && !a.storeHas(ctx, r, need) {
 			return false
 		}
 	}
@@ -108,11 +109,11 @@ func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Wate
 	if m == a.name {
 		return a.member.report(a.ID), a.hasStore, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
 	e := &codec.Encoder{}
 	e.Uint(uint64(a.ID))
-	b, err := a.member.call(ctx, m, rpc.CallReport, e.B)
+	b, err := a.member.Call(ctx, m, rpc.CallReport, e.B)
 	if err != nil {
 		return nil, false, err
 	}

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // TestAReplicaCountsWhenItsStoreDoes: while the store of a new replica lacks archived entries, its
@@ -22,14 +20,14 @@ func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 		g.stores["d"].freeze()
 		g.start("d")
 		g.eventually("the new member is admitted", func() bool {
-			_, ok := g.nodes["a"].control.State().Member("d")
+			_, ok := g.nodes["a"].Cluster.State().Member("d")
 			return ok
 		})
 		if _, err := r.Control(t.Context(), &DrainMember{Member: "b", Drain: true}); err != nil {
 			t.Fatal(err)
 		}
 		holds := func(m MemberID) (count int) {
-			s := g.nodes["a"].control.State()
+			s := g.nodes["a"].Cluster.State()
 			for i := range s.Groups {
 				if rep, ok := s.Groups[i].Replica(m); ok && rep.Role == Voter {
 					count++
@@ -37,7 +35,7 @@ func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 			}
 			return count
 		}
-		groups := len(g.nodes["a"].control.State().Groups)
+		groups := len(g.nodes["a"].Cluster.State().Groups)
 		g.eventually("d votes in every group", func() bool { return holds("d") == groups })
 		time.Sleep(20 * time.Second)
 		if holds("b") != groups || g.saysReady("d") {
@@ -48,7 +46,7 @@ func TestAReplicaCountsWhenItsStoreDoes(t *testing.T) {
 		}
 
 		// A replica whose member is gone for good is removed without waiting.
-		c, _ := g.nodes["a"].control.State().Member("c")
+		c, _ := g.nodes["a"].Cluster.State().Member("c")
 		g.crash("c")
 		if _, err := r.Control(t.Context(), &DeclareLost{Member: c.ID, Incarnation: c.Incarnation}); err != nil {
 			t.Fatal(err)
@@ -80,27 +78,9 @@ func (g *rig) saysReady(name string) bool {
 func (s *memoryStore) goOn() {
 	s.mu.Lock()
 	s.stop = false
-	src := sortedKeys(s.src)
+	src := sortedNames(s.src)
 	s.mu.Unlock()
 	for _, p := range src {
 		s.Notify(p)
-	}
-}
-
-// A cold start prefers the store of a replica if no other store is ahead of it, so that entries that
-// do not fit in memory can stay there.
-func TestSourcesAreReplicas(t *testing.T) {
-	at := func(seq space.Seq) StoredGrid {
-		return StoredGrid{Partitions: []StoredPartition{{ID: 1, Position: space.Position{History: space.History{1}, Seq: seq}}}}
-	}
-	replicas := []Replica{{Member: "b"}, {Member: "c"}, {Member: "d"}}
-	for _, x := range []struct {
-		a, b, c space.Seq
-		want    MemberID
-	}{{9, 9, 9, "b"}, {9, 8, 9, "c"}, {9, 8, 8, "a"}} {
-		got := sources([]space.PartitionID{1}, replicas, map[MemberID]StoredGrid{"a": at(x.a), "b": at(x.b), "c": at(x.c)})
-		if got[0].Member != x.want {
-			t.Errorf("%+v: it comes from %q", x, got[0].Member)
-		}
 	}
 }

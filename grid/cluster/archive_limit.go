@@ -33,7 +33,7 @@ type crowdedSpace struct {
 
 // useOf measures a space that has a memory limit.
 func (n *localNode) useOf(id space.ID, limit int64) (u spaceUse) {
-	share := limit / int64(max(len(n.control.State().Table), 1))
+	share := limit / int64(max(len(n.Cluster.State().Table), 1))
 	for i := range n.groups {
 		if h := n.groups[i].Load(); h != nil {
 			for _, p := range h.FSM.All() {

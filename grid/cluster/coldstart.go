@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -20,7 +21,7 @@ import (
 func (n *localNode) storeRefs(sources []Source) (places []group.StoreRef, others []Source, err error) {
 	stands := map[space.PartitionID]StoredPartition{}
 	if slices.ContainsFunc(sources, fromEveryStore) {
-		stored, err := n.stored(n.ctx)
+		stored, err := n.Stored(n.Ctx)
 		if err != nil {
 			return nil, nil, fmt.Errorf("cluster: look into the store: %w", err)
 		}
@@ -28,7 +29,7 @@ func (n *localNode) storeRefs(sources []Source) (places []group.StoreRef, others
 			stands[p.ID] = p
 		}
 	}
-	count := uint16(len(n.control.State().Table))
+	count := uint16(len(n.Cluster.State().Table))
 	for _, src := range sources {
 		at := stands[src.Partition]
 		if !fromEveryStore(src) || at.Position != (space.Position{History: src.History, Seq: src.Seq}) {
@@ -51,8 +52,8 @@ func (s ownStore) Pin(places []group.StoreRef) error {
 	for i := range places {
 		s.h.n.cfg.Store.Detach(places[i].Partition) // stop feeding it, so that its position stays fixed
 	}
-	stored, err := s.h.n.stored(s.h.Ctx)
-	if g, ok := s.h.n.control.State().Group(s.h.ID); ok && len(g.Replicas) > 1 && errors.Is(err, ErrStoreLost) {
+	stored, err := s.h.n.Stored(s.h.Ctx)
+	if g, ok := s.h.n.Cluster.State().Group(s.h.ID); ok && len(g.Replicas) > 1 && errors.Is(err, ErrStoreLost) {
 		// The store would be rebuilt from this replica, which cannot start without the store. A group's
 		// only replica waits for an operator instead.
 		return fmt.Errorf("%w: it was set aside as damaged", ErrStoreMoved)
@@ -82,7 +83,7 @@ func (s ownStore) Read(places []group.StoreRef) iter.Seq2[*space.Partition, erro
 	case !s.h.founding():
 		workers /= 2
 		s.h.awaitOthers(followLatest)
-	case len(s.h.n.control.State().Members) > 1:
+	case len(s.h.n.Cluster.State().Members) > 1:
 		workers--
 	}
 	return parallelInOrder(s.h.Ctx, max(workers, 1), len(places), func(ctx context.Context, i int) (*space.Partition, error) {
@@ -96,15 +97,15 @@ func (s ownStore) load(ctx context.Context, at *group.StoreRef) (*space.Partitio
 	n := s.h.n
 	begins := space.Beginning{History: at.History, Epoch: at.Epoch, Clock: at.Clock, Partitions: int(at.Count), Base: at.Base}
 	p, err := n.cfg.Store.Load(ctx, at.Partition, begins)
-	if p, err = at.Check(n.name, p, err); err == nil || ctx.Err() != nil {
+	if p, err = at.Check(n.ID, p, err); err == nil || ctx.Err() != nil {
 		return p, err
 	}
-	g, _ := n.control.State().Group(s.h.ID)
+	g, _ := n.Cluster.State().Group(s.h.ID)
 	for _, r := range g.Replicas {
-		if r.Member == n.name {
+		if r.Member == n.ID {
 			continue
 		}
-		p, failed := n.importFrom(ctx, r.Member, at.Partition, begins)
+		p, failed := n.ImportFrom(ctx, r.Member, at.Partition, begins)
 		if p, failed = at.Check(r.Member, p, failed); failed == nil {
 			s.h.suspectStores.Store(at.Partition, struct{}{})
 			s.h.Log.Error("a partition cannot be read from this member's store and was taken from another one's; this store will be refilled", "from", r.Member, "err", err)
@@ -117,8 +118,8 @@ func (s ownStore) load(ctx context.Context, at *group.StoreRef) (*space.Partitio
 
 // founding reports whether this replica is bootstrapping the group.
 func (h *groupReplica) founding() bool {
-	g, ok := h.n.control.State().Group(h.ID)
-	return ok && g.Stage == Bootstrapping && g.Bootstrap.Attempt == h.Attempt && g.Bootstrap.Member == h.n.name
+	g, ok := h.n.Cluster.State().Group(h.ID)
+	return ok && g.Stage == Bootstrapping && g.Bootstrap.Attempt == h.Attempt && g.Bootstrap.Member == h.n.ID
 }
 
 // awaitOthers waits until all groups serve, or until latest has passed.
@@ -126,8 +127,8 @@ func (h *groupReplica) awaitOthers(latest time.Duration) {
 	ctx, cancel := context.WithTimeout(h.Ctx, latest)
 	defer cancel()
 	for {
-		changed := h.n.states.Changed()
-		if allBegun(h.n.control.State()) {
+		changed := h.n.States.Changed()
+		if membership.AllBegun(h.n.Cluster.State()) {
 			return
 		}
 		select {
@@ -172,7 +173,7 @@ func (h *groupReplica) snapshotAfterColdStart() {
 			if !backoff.Pause(h.Ctx, snapshotAfter+h.n.cfg.snapshotLate) {
 				return
 			}
-			if (!allBegun(h.n.control.State()) || h.n.loadingFromStore()) && time.Since(began) < snapshotLatest {
+			if (!membership.AllBegun(h.n.Cluster.State()) || h.n.loadingFromStore()) && time.Since(began) < snapshotLatest {
 				continue
 			}
 			if err := h.snapshotLoaded(h.Ctx); err != nil && h.Ctx.Err() == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
@@ -15,7 +16,7 @@ import (
 //
 // Below space.LevelAtomic it is 0, because older members could not read such a history.
 func (n *localNode) historyBase() space.Seq {
-	if n.control.State().Level < space.LevelAtomic {
+	if n.Cluster.State().Level < space.LevelAtomic {
 		return 0
 	}
 	return space.Seq(max(1, n.cfg.Wall().UnixMicro()))
@@ -27,7 +28,7 @@ const promotionGap = 1 << 32
 // baseAfter is historyBase for a partition that is loaded at a seq. Once a site has been promoted, the seqs may come from the clock
 // of another site, so this member's clock alone does not keep them rising.
 func (n *localNode) baseAfter(origin space.Seq) space.Seq {
-	if seal.ParseSite(n.control.State().Backups()).Generation > 1 {
+	if seal.ParseSite(n.Cluster.State().Backups()).Generation > 1 {
 		return max(n.historyBase(), origin+promotionGap)
 	}
 	return n.historyBase()
@@ -49,13 +50,13 @@ func (n *localNode) emptyBase(ctx context.Context, g *Group) space.Seq {
 // storesHaveBegun reports whether any store records that all partitions have served. A member that
 // does not answer is treated as having no store.
 func (n *localNode) storesHaveBegun(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
-	return slices.ContainsFunc(n.control.State().Members, func(m Member) bool {
-		if m.ID != n.name && !n.seemsAlive(m.ID) {
+	return slices.ContainsFunc(n.Cluster.State().Members, func(m Member) bool {
+		if m.ID != n.ID && !n.SeemsAlive(m.ID) {
 			return false
 		}
-		stored, err := n.storedOf(ctx, m.ID)
+		stored, err := n.StoredOf(ctx, m.ID)
 		return err == nil && stored.Begun
 	})
 }

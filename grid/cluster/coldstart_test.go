@@ -34,7 +34,7 @@ func (g *rig) crashAll() {
 	for _, st := range g.stores {
 		st.freeze()
 	}
-	for _, m := range sortedKeys(g.nodes) {
+	for _, m := range sortedNames(g.nodes) {
 		g.crash(m)
 	}
 	for _, st := range g.stores {

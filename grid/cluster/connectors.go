@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -24,9 +25,9 @@ type connectorPlane struct {
 }
 
 func (c *connectorPlane) start(n *localNode) {
-	c.n, c.host = n, connector.NewHost(c, n.log)
-	ctx, cancel := context.WithCancel(n.ctx)
-	n.mux.Handle(wire.PurposeConnector, func(nc net.Conn) { c.host.Serve(ctx, nc) })
+	c.n, c.host = n, connector.NewHost(c, n.Log)
+	ctx, cancel := context.WithCancel(n.Ctx)
+	n.Mux.Handle(wire.PurposeConnector, func(nc net.Conn) { c.host.Serve(ctx, nc) })
 	var running sync.WaitGroup
 	running.Go(func() { c.host.Run(ctx) })
 	n.wg.Go(running.Wait)
@@ -38,8 +39,8 @@ func (c *connectorPlane) start(n *localNode) {
 
 // View implements connector.Cluster.
 func (c *connectorPlane) View() (connector.View, <-chan struct{}) {
-	changed := c.n.states.Changed()
-	s, self := c.n.control.State(), c.n.self()
+	changed := c.n.States.Changed()
+	s, self := c.n.Cluster.State(), c.n.Record()
 	var v connector.View
 	for _, m := range s.Members {
 		if m.ID == self.ID && m.Incarnation == self.Incarnation && m.Boot == self.Boot && s.Level >= space.LevelOrigins {
@@ -47,7 +48,7 @@ func (c *connectorPlane) View() (connector.View, <-chan struct{}) {
 		}
 		if m.State != Active {
 			v.Leaving = append(v.Leaving, string(m.ID))
-		} else if c.n.staying(m.ID) {
+		} else if c.n.Staying(m.ID) {
 			v.Candidates = append(v.Candidates, string(m.ID))
 		}
 	}
@@ -59,8 +60,8 @@ func (c *connectorPlane) View() (connector.View, <-chan struct{}) {
 
 // Claim implements connector.Cluster.
 func (c *connectorPlane) Claim(ctx context.Context, name string, before, above uint64) error {
-	self := c.n.self()
-	return c.n.decideOrFail(ctx, &control.ClaimHost{Before: before, Host: control.Host{
+	self := c.n.Record()
+	return c.n.DecideOrFail(ctx, &control.ClaimHost{Before: before, Host: control.Host{
 		Connector: name, Member: self.ID, Incarnation: self.Incarnation, Boot: self.Boot,
 		Term: max(above+1, uint64(max(0, c.n.cfg.Wall().UnixMicro()))),
 	}})
@@ -68,11 +69,11 @@ func (c *connectorPlane) Claim(ctx context.Context, name string, before, above u
 
 // Release implements connector.Cluster.
 func (c *connectorPlane) Release(ctx context.Context, name string, term uint64) error {
-	return c.n.decideOrFail(ctx, &control.ReleaseHost{Connector: name, Term: term})
+	return c.n.DecideOrFail(ctx, &control.ReleaseHost{Connector: name, Term: term})
 }
 
 // Confirm implements connector.Cluster.
-func (c *connectorPlane) Confirm(ctx context.Context) error { return c.n.refresh(ctx) }
+func (c *connectorPlane) Confirm(ctx context.Context) error { return c.n.Refresh(ctx) }
 
 // Probe implements connector.Cluster.
 func (c *connectorPlane) Probe(ctx context.Context, member string) bool {
@@ -81,7 +82,7 @@ func (c *connectorPlane) Probe(ctx context.Context, member string) bool {
 
 // Send implements connector.Cluster.
 func (c *connectorPlane) Send(ctx context.Context, member, name string, request []byte) ([]byte, error) {
-	return c.n.call(ctx, MemberID(member), rpc.CallConnector, append(wire.AppendString(nil, name), request...))
+	return c.n.Call(ctx, MemberID(member), rpc.CallConnector, append(wire.AppendString(nil, name), request...))
 }
 
 // answer handles the request that Send sends.
@@ -96,12 +97,12 @@ func (c *connectorPlane) answer(ctx context.Context, body []byte) ([]byte, error
 
 // Dial implements connector.Cluster.
 func (c *connectorPlane) Dial(ctx context.Context, member string) (net.Conn, error) {
-	if err := c.n.checkLevel(MemberID(member)); err != nil {
+	if err := c.n.CheckLevel(MemberID(member)); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
-	return wire.Open(ctx, c.n.dialMember, member, wire.PurposeConnector)
+	return wire.Open(ctx, c.n.DialMember, member, wire.PurposeConnector)
 }
 
 // sinkChecker is a Sinks that can refuse the definition of a sink before it is proposed.
@@ -112,7 +113,7 @@ type sinkChecker interface {
 // checkSink returns the refusal of a command that defines a sink or changes its settings, and the zero
 // Reply for all others.
 func (c *connectorPlane) checkSink(ctx context.Context, command Command) Reply {
-	s := c.n.control.State()
+	s := c.n.Cluster.State()
 	named := func(name string) int { return slices.IndexFunc(s.Sinks, func(x Sink) bool { return x.Name == name }) }
 	var def Sink
 	switch command := command.(type) {
@@ -126,7 +127,7 @@ func (c *connectorPlane) checkSink(ctx context.Context, command Command) Reply {
 			def.Config = *command.Config
 		}
 	}
-	if checker, ok := c.n.cfg.Sinks.(sinkChecker); ok && def.Kind != "" {
+	if checker := c.n.ext.sinkChecker; checker != nil && def.Kind != "" {
 		if err := checker.CheckSink(ctx, def); err != nil {
 			return Reply{Code: CodeInvalid, Version: s.Version, Detail: err.Error()}
 		}

@@ -107,19 +107,19 @@ func TestAConnectorHasOneHost(t *testing.T) {
 		for name := range g.nodes {
 			g.net.Heal(isolated, name)
 		}
-		g.eventually("the member is back", func() bool { return len(g.nodes[isolated].peers()) == 3 && len(g.nodes[host].peers()) == 3 })
+		g.eventually("the member is back", func() bool { return len(g.nodes[isolated].Peers()) == 3 && len(g.nodes[host].Peers()) == 3 })
 		if _, later := r.settle(0); later != term {
 			t.Errorf("the member that came back took the connector from a healthy host")
 		}
 
-		if err := g.nodes[host].decideOrFail(t.Context(), &DrainMember{Member: MemberID(host), Drain: true}); err != nil {
+		if err := g.nodes[host].DecideOrFail(t.Context(), &DrainMember{Member: MemberID(host), Drain: true}); err != nil {
 			t.Fatal(err)
 		}
 		drained := host
 		if host, term = r.settle(term); host == drained {
 			t.Errorf("the connector stays on the drained member")
 		}
-		if err := g.nodes[host].decideOrFail(t.Context(), &DrainMember{Member: MemberID(drained)}); err != nil {
+		if err := g.nodes[host].DecideOrFail(t.Context(), &DrainMember{Member: MemberID(drained)}); err != nil {
 			t.Fatal(err)
 		}
 		g.eventually("the cluster is whole", g.whole)

@@ -13,8 +13,8 @@ import (
 func (g *rig) controlLeader() (name string) {
 	g.eventually("the control group has a leader", func() bool {
 		for _, n := range g.nodes {
-			if _, leads := n.cgroup.Leading(); leads {
-				name = string(n.name)
+			if _, leads := n.ControlRaft.Leading(); leads {
+				name = string(n.ID)
 			}
 		}
 		return name != ""
@@ -37,36 +37,14 @@ func TestControlStatesAreCompared(t *testing.T) {
 			t.Fatalf("equal states: %s", said())
 		}
 		leader := g.controlLeader()
-		wrong := *g.nodes[leader].control.State()
+		wrong := *g.nodes[leader].Cluster.State()
 		wrong.LastSpace += 7
 		synctest.Wait()
-		control.SwapState(g.nodes[leader].control, g.nodes[leader].control.State(), &wrong)
+		control.SwapState(g.nodes[leader].Cluster, g.nodes[leader].Cluster.State(), &wrong)
 		g.eventually("another member leads", func() bool { return g.controlLeader() != leader })
 		g.eventually("the status says it", func() bool { return said() == stateDiffers })
 		if reply, err := g.nodes["a"].Control(t.Context(), &RaiseLevel{}); err != nil || !errors.Is(reply.Err(), ErrNotUpgraded) {
 			t.Errorf("the upgrade is finished: %+v, %v", reply, err)
 		}
 	})
-}
-
-// Two states are only comparable if they were in effect at the same log entry.
-func TestComparableControlStates(t *testing.T) {
-	at := func(since, applied uint64) *controlDigest { return &controlDigest{since: since, applied: applied} }
-	for _, c := range []struct {
-		a, b *controlDigest
-		want bool
-	}{
-		{at(3, 9), at(3, 9), true}, {at(3, 9), at(9, 12), true}, {at(3, 9), at(10, 12), false}, {at(3, 9), at(0, 2), false},
-	} {
-		if c.a.comparable(c.b) != c.want || c.b.comparable(c.a) != c.want {
-			t.Errorf("%v and %v", *c.a, *c.b)
-		}
-	}
-	m := &controlMachine{control: NewControl(), changed: func() {}}
-	form := EncodeCommand(&Form{Cluster: ClusterID{7}, Durability: Disk, Members: []Member{{ID: "a", Incarnation: 1, Peer: "a:1"}}})
-	m.Apply(4, [][]byte{form})
-	m.Apply(6, [][]byte{form})
-	if m.madeAt(8) != 4 {
-		t.Errorf("made at %d", m.madeAt(8))
-	}
 }

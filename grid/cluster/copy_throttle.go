@@ -41,14 +41,14 @@ func (in *copyThrottle) admit(ctx context.Context, size int, paced bool) (waited
 	if in.received.Add(int64(size)); !paced {
 		return false
 	}
-	rate := control.ScaleOf(in.n.control.State()).Pace().CopyRate
+	rate := control.ScaleOf(in.n.Cluster.State()).Pace().CopyRate
 	in.mu.Lock()
 	now := time.Now()
 	wait := max(0, in.free.Sub(now))
 	in.free = now.Add(wait + time.Duration(size)*time.Second/time.Duration(rate))
 	in.mu.Unlock()
 	if wait > paceSlack {
-		in.n.sleep(wait, ctx.Done(), nil)
+		in.n.Sleep(wait, ctx.Done(), nil)
 	}
 	return wait > paceSlack
 }
@@ -56,12 +56,12 @@ func (in *copyThrottle) admit(ctx context.Context, size int, paced bool) (waited
 // snapshot implements replica.TransportConfig.Receive. Only a new replica is throttled, because a
 // group needs a lagging voter back quickly.
 func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reader {
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	g, ok := s.Group(GroupID(group))
 	if !ok {
 		return r
 	}
-	mine, _ := g.Replica(in.n.name)
+	mine, _ := g.Replica(in.n.ID)
 	paced := s.Level >= space.LevelManaged && mine.Role == Learner && !control.Returns(g, mine)
 	in.snapshots[group].begin(size)
 	var job pace.Job
@@ -73,7 +73,7 @@ func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reade
 		job.Step()
 		n, err := r.Read(b[:min(len(b), partBytes)])
 		in.snapshots[group].advance(int64(n))
-		if in.admit(in.n.ctx, n, paced) {
+		if in.admit(in.n.Ctx, n, paced) {
 			job.Resume()
 		}
 		return n, err
@@ -81,7 +81,7 @@ func (in *copyThrottle) snapshot(group uint32, size int64, r io.Reader) io.Reade
 }
 
 // urgent reports whether copies, and the work that follows them, take priority over requests.
-func (in *copyThrottle) urgent() bool { return control.Urgent(in.n.control.State()) }
+func (in *copyThrottle) urgent() bool { return control.Urgent(in.n.Cluster.State()) }
 
 // capacityRequest asks a member whether it can take part in a copy.
 type capacityRequest struct {
@@ -109,7 +109,7 @@ func (in *copyThrottle) refusalReason(q capacityRequest) string {
 			return "it has not finished its cold start"
 		}
 	}
-	if store, ok := n.cfg.Store.(capacityChecker); ok && q.Bytes > 0 {
+	if store := n.ext.room; store != nil && q.Bytes > 0 {
 		if err := store.Room(diskCopies * q.Bytes); err != nil {
 			return err.Error()
 		}

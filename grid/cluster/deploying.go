@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -29,13 +27,12 @@ type deployer interface {
 }
 
 // deploying reports whether this member's units are not deployed yet.
-func deploying(cfg *NodeConfig) bool {
-	d, ok := cfg.Handlers.(deployer)
-	if !ok {
+func (x *extensions) deploying() bool {
+	if x.deployer == nil {
 		return false
 	}
 	select {
-	case <-d.Deployed():
+	case <-x.deployer.Deployed():
 		return false
 	default:
 		return true
@@ -44,22 +41,17 @@ func deploying(cfg *NodeConfig) bool {
 
 // announceDeployed tells the other members when the units have been deployed.
 func (n *localNode) announceDeployed() {
-	d, ok := n.cfg.Handlers.(deployer)
-	if !ok || n.gossip == nil {
+	d := n.ext.deployer
+	if d == nil || n.Gossip == nil {
 		return
 	}
 	select {
 	case <-d.Deployed():
-		if err := n.announce(); err != nil && n.ctx.Err() == nil {
-			n.log.Warn("others are not told that this member has deployed its units, so it will not be asked to lead", "err", err)
+		if err := n.Announce(); err != nil && n.Ctx.Err() == nil {
+			n.Log.Warn("others are not told that this member has deployed its units, so it will not be asked to lead", "err", err)
 		}
-	case <-n.ctx.Done():
+	case <-n.Ctx.Done():
 	}
-}
-
-// seemsDeploying reports whether a member has said by gossip that its units are not deployed yet.
-func (n *localNode) seemsDeploying(m MemberID) bool {
-	return slices.ContainsFunc(n.peers(), func(p Peer) bool { return p.Member == m && p.Flags&gossip.FlagDeploying != 0 })
 }
 
 // hasUnits reports whether a member has deployed its units. It also asks the member, because gossip may still describe
@@ -97,9 +89,9 @@ func (lp *leaderLoop) yield(ctx context.Context, s *State) (err error) {
 // unreadyUnits lists the units that this member is still deploying, and the instances on it and on its workers that
 // take no calls.
 func (n *localNode) unreadyUnits() (all []overview.UnreadyUnit) {
-	if d, ok := n.cfg.Handlers.(deployer); ok {
+	if d := n.ext.deployer; d != nil {
 		d.Deploying(func(unit, step string) {
-			all = append(all, overview.UnreadyUnit{Unit: unit, Instance: string(n.name), Why: step, Deploying: true})
+			all = append(all, overview.UnreadyUnit{Unit: unit, Instance: string(n.ID), Why: step, Deploying: true})
 		})
 	}
 	n.dispatch.Unready(func(unit, instance, why string) {

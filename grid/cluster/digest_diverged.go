@@ -32,7 +32,7 @@ func (c *replicaVerifier) recordDivergence(ctx context.Context, p space.Partitio
 	if !known || s.Level < space.LevelAtomic || differs == slices.Contains(control.Diverged(s), p) {
 		return
 	}
-	if err := c.member.decideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && c.Ctx.Err() == nil {
+	if err := c.member.DecideOrFail(ctx, &control.SetDiverged{Partition: p, Diverged: differs}); err != nil && c.Ctx.Err() == nil {
 		c.Log.Warn("the result of a comparison of replicas is not recorded yet", "partition", p, "differ", differs, "err", err)
 	}
 }
@@ -41,7 +41,7 @@ func (c *replicaVerifier) recordDivergence(ctx context.Context, p space.Partitio
 // last time. An operator who has replaced one need not wait a round to see the effect.
 func (c *replicaVerifier) reviewDiverged(ctx context.Context, l *group.Leadership) {
 	voters, reason := c.comparable()
-	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != c.Self && !c.member.seemsAlive(MemberID(id.Member)) })
+	voters = slices.DeleteFunc(voters, func(id replica.ServerID) bool { return id != c.Self && !c.member.SeemsAlive(MemberID(id.Member)) })
 	for _, p := range c.differing() {
 		switch {
 		case c.singleVoter():

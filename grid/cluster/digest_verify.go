@@ -83,10 +83,10 @@ type replicaVerifier struct {
 
 // verifierMember is what a replicaVerifier needs from its member.
 type verifierMember interface {
-	call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
-	decideOrFail(ctx context.Context, c Command) error
-	seemsAlive(m MemberID) bool
-	sleep(d time.Duration, a, b <-chan struct{})
+	Call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
+	DecideOrFail(ctx context.Context, c Command) error
+	SeemsAlive(m MemberID) bool
+	Sleep(d time.Duration, a, b <-chan struct{})
 }
 
 func (c *replicaVerifier) init() {
@@ -165,7 +165,7 @@ func (c *replicaVerifier) verifyAll() {
 		case c.every < 0:
 			wait = time.Hour
 		}
-		c.member.sleep(wait, changed, c.Ctx.Done())
+		c.member.Sleep(wait, changed, c.Ctx.Done())
 		if c.Ctx.Err() != nil {
 			return
 		}
@@ -298,7 +298,7 @@ func (c *replicaVerifier) collectDigests(ctx context.Context, voters []replica.S
 				return
 			}
 			q := digestRequest{group: c.ID, incarnation: id.Incarnation, partition: p, mark: mark}
-			b, err := c.member.call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
+			b, err := c.member.Call(ctx, MemberID(id.Member), rpc.CallDigest, q.encode())
 			if err == nil {
 				digests[i].State, digests[i].Known, err = decodeDigest(b)
 			}
@@ -319,7 +319,7 @@ func (c *replicaVerifier) expel(ctx context.Context, odd []replica.ServerID) {
 			continue
 		}
 		q := digestRequest{group: c.ID, incarnation: id.Incarnation}
-		if _, err := c.member.call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
+		if _, err := c.member.Call(ctx, MemberID(id.Member), rpc.CallQuarantine, q.encode()); err != nil {
 			c.Log.Warn("a replica that differs is not told so, and will see it in the table", "replica", id.String(), "err", err)
 		}
 		if err := c.replaceReplica(ctx, id); err != nil {
@@ -347,7 +347,7 @@ func (h *groupReplica) quarantine(why error) {
 		h.Log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}
 	h.verifier.changed.Notify()
-	h.n.roles.Notify()
+	h.n.Roles.Notify()
 	wake.Signal(h.wake)
 }
 
@@ -362,7 +362,7 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 		if serverID(g, r) != id {
 			continue
 		}
-		err := c.member.decideOrFail(ctx, &MendReplica{
+		err := c.member.DecideOrFail(ctx, &MendReplica{
 			Group: g.ID, Member: r.Member, Incarnation: r.Incarnation, Times: g.MendedTimes(r.Member) + 1,
 		})
 		if err != nil {
@@ -377,10 +377,10 @@ func (c *replicaVerifier) replaceReplica(ctx context.Context, id replica.ServerI
 // a fresh replacement. Its predecessor may have written wrong changes to the store.
 func (h *groupReplica) markStoresSuspect(g *Group) error {
 	empty, err := h.Raft.Empty()
-	if err != nil || !empty || g.MendedTimes(h.n.name) == 0 {
+	if err != nil || !empty || g.MendedTimes(h.n.ID) == 0 {
 		return err
 	}
-	for _, p := range h.n.control.State().PartitionsOf(h.ID) {
+	for _, p := range h.n.Cluster.State().PartitionsOf(h.ID) {
 		h.suspectStores.Store(p, struct{}{})
 	}
 	return nil

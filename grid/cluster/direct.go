@@ -74,7 +74,7 @@ func (h *groupReplica) directState(l *leadership) *directState {
 }
 
 func (n *localNode) Direct(d *directAccess) bool {
-	d.node, d.table, d.touched = n, n.control.State().Table, d.touched[:0]
+	d.node, d.table, d.touched = n, n.Cluster.State().Table, d.touched[:0]
 	return len(d.table) > 0 && d.enter(d.table[0])
 }
 
@@ -120,7 +120,7 @@ func (h *groupReplica) restrictsWrites() bool {
 
 // singleVoter reports whether the control state gives the group exactly one replica.
 func (h *groupReplica) singleVoter() bool {
-	g, ok := h.n.control.State().Group(h.ID)
+	g, ok := h.n.Cluster.State().Group(h.ID)
 	return ok && len(g.Replicas) == 1
 }
 
@@ -210,7 +210,7 @@ func (d *directAccess) Get(get *Get, found *Found) bool {
 		d.node.evictor.noteRead(d.held.ID, get, found)
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
-		return belongs(d.node.control.State(), p.Hosted, get)
+		return belongs(d.node.Cluster.State(), p.Hosted, get)
 	default:
 		return false
 	}
@@ -221,7 +221,7 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	if p == nil || !d.writes {
 		return false
 	}
-	state, ordered := d.node.control.State(), d.node.order.Spaces()
+	state, ordered := d.node.Cluster.State(), d.node.order.Spaces()
 	for i := range ops {
 		if ordered.Has(ops[i].Space) {
 			return false // only the regular path gives it a commit stamp

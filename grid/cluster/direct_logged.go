@@ -35,7 +35,7 @@ func (n *localNode) DirectLogged(ctx context.Context, d *directAccess, ops []spa
 func (n *localNode) likelyDirect(o *space.Op) bool {
 	switch o.Code {
 	case space.OpWrite, space.OpTake, space.OpChange, space.OpRenew, space.OpStructure:
-		def, ok := n.control.State().SpaceByID(o.Space)
+		def, ok := n.Cluster.State().SpaceByID(o.Space)
 		return ok && !def.Archives()
 	default:
 		return false

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/slowdisk"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -20,6 +21,8 @@ const (
 	// diskProbeRest is the pause after a probe that has found nothing wrong, so that disks which are all slow get few
 	// extra syncs.
 	diskProbeRest = 10 * time.Second
+	// recordTime is the timeout for recording a verdict in the control state.
+	recordTime = 10 * time.Second
 	// metaProbe is the empty record that a probe writes.
 	metaProbe = "probe"
 )
@@ -35,21 +38,21 @@ type diskWatcher struct {
 
 // run watches until the member closes.
 func (w *diskWatcher) run() {
-	for n := w.n; n.ctx.Err() == nil; {
-		n.sleep(wake.OnBeat(w.look()), nil, nil)
+	for n := w.n; n.Ctx.Err() == nil; {
+		n.Sleep(wake.OnBeat(w.look()), nil, nil)
 	}
 }
 
 // look probes the disks if there is a reason to, and returns the pause until the next look.
 func (w *diskWatcher) look() time.Duration {
 	n, earlier := w.n, w.syncs
-	s := n.control.State()
-	slow := control.ExclusionOf(s, n.name).SlowDisk != 0
+	s := n.Cluster.State()
+	slow := control.ExclusionOf(s, n.ID).SlowDisk != 0
 	w.syncs = n.monitor.Syncs.Read()
 	if s.Level < space.LevelOnePhase || !slow && !w.detector.Suspects() && w.syncs.Since(earlier).Mean() < slowdisk.Floor {
 		return diskWatchEvery
 	}
-	probe, err := w.probe(fellowVoters(s, n.name))
+	probe, err := w.probe(fellowVoters(s, n.ID))
 	if err != nil {
 		return diskProbeRest // the storage reports its own failure
 	}
@@ -84,7 +87,7 @@ func (w *diskWatcher) probe(peers []MemberID) (slowdisk.Probe, error) {
 	var wg sync.WaitGroup
 	for _, id := range peers {
 		wg.Go(func() {
-			if took, err := askMember[time.Duration](w.n.ctx, w.n, id, rpc.CallProbeDisk, nil); err == nil {
+			if took, err := membership.Ask[time.Duration](w.n.Ctx, w.n.Member, id, rpc.CallProbeDisk, nil); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				p.Peers = append(p.Peers, took)
@@ -99,24 +102,24 @@ func (w *diskWatcher) probe(peers []MemberID) (slowdisk.Probe, error) {
 
 func (w *diskWatcher) record(slow bool, p slowdisk.Probe) {
 	n := w.n
-	ctx, cancel := context.WithTimeout(n.ctx, governTime)
+	ctx, cancel := context.WithTimeout(n.Ctx, recordTime)
 	defer cancel()
-	switch err := n.decideOrFail(ctx, &control.SetSlowDisk{Member: n.name, Incarnation: n.incarnation, Slow: slow}); {
+	switch err := n.DecideOrFail(ctx, &control.SetSlowDisk{Member: n.ID, Incarnation: n.Incarnation, Slow: slow}); {
 	case err != nil:
-		n.log.Debug("the state of the disk is not recorded yet", "err", err)
+		n.Log.Debug("the state of the disk is not recorded yet", "err", err)
 	case slow:
-		n.log.Warn("this member gives up leading, because its disk is much slower than its peers'", "sync", p.Own.Elapsed, "peers", p.Peers)
+		n.Log.Warn("this member gives up leading, because its disk is much slower than its peers'", "sync", p.Own.Elapsed, "peers", p.Peers)
 	default:
-		n.log.Info("the disk is no longer much slower than its peers'", "sync", p.Own.Elapsed, "peers", p.Peers)
+		n.Log.Info("the disk is no longer much slower than its peers'", "sync", p.Own.Elapsed, "peers", p.Peers)
 	}
 }
 
 // syncProbe writes a record to the log's storage, and waits for the disk as an append does.
 func (n *localNode) syncProbe() error {
-	if n.storage == nil {
+	if n.Logs == nil {
 		return nil
 	}
-	return n.storage.SetMeta(metaProbe, nil)
+	return n.Logs.SetMeta(metaProbe, nil)
 }
 
 // maxDiskProbes limits the probes of peers that wait for this member's disk. Further ones fail, and their senders count

@@ -105,13 +105,13 @@ func TestSlowDiskGivesUpLeading(t *testing.T) {
 // Leaders stay where they are if moving them would not make commits faster.
 func TestSlowDisksOfAMajorityMoveNoLeader(t *testing.T) {
 	withSlowDisks(t, 3, func(g *rig, delays map[string]*syncDelay) {
-		version := g.nodes["a"].control.State().Version
+		version := g.nodes["a"].Cluster.State().Version
 		delays["a"].millis.Store(200)
 		delays["b"].millis.Store(100)
 		g.staysFor(20*time.Second, "with two slow disks")
 		delays["c"].millis.Store(100)
 		g.staysFor(20*time.Second, "with three slow disks")
-		if s := g.nodes["a"].control.State(); s.Version != version {
+		if s := g.nodes["a"].Cluster.State(); s.Version != version {
 			g.t.Errorf("a disk was recorded as slow: %+v", control.ExclusionOf(s, "a"))
 		}
 	})
@@ -120,7 +120,7 @@ func TestSlowDisksOfAMajorityMoveNoLeader(t *testing.T) {
 // Draining a member's leaders moves no replica and outlasts a restart. The member still leads if nobody else can.
 func TestDrainLeaders(t *testing.T) {
 	inRig(t, 3, NodeConfig{Dir: "/data", Partitions: 3}, func(t *testing.T, g *rig, r *Router) {
-		if _, err := r.Control(t.Context(), &control.SetSlowDisk{Member: "b", Incarnation: g.nodes["b"].incarnation, Slow: true}); err == nil {
+		if _, err := r.Control(t.Context(), &control.SetSlowDisk{Member: "b", Incarnation: g.nodes["b"].Incarnation, Slow: true}); err == nil {
 			t.Error("a client may declare a disk slow")
 		}
 		for _, name := range []string{"a", "c", "b"} { // one of them leads the control group

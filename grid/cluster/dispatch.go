@@ -32,9 +32,9 @@ type memberDispatch struct {
 }
 
 func (m *memberDispatch) open(n *localNode) {
-	cfg := router.DispatchConfig(n.router, n.dialMember, n.views.AwaitCopies)
+	cfg := router.DispatchConfig(n.router, n.DialMember, n.views.AwaitCopies)
 	cfg.Self, cfg.TracerProvider, m.n = m, otel.GetTracerProvider, n
-	cfg.Pool.(*rpc.Links).Relays = n.links.Relays
+	cfg.Pool.(*rpc.Links).Relays = n.Links.Relays
 	m.Dispatcher = dispatch.New(cfg)
 }
 
@@ -55,7 +55,7 @@ func dispatchAs(who *access.Who, guarded, inner *rpc.Server) *rpc.Server {
 	return guarded
 }
 
-func (m *memberDispatch) Name() string { return string(m.n.name) }
+func (m *memberDispatch) Name() string { return string(m.n.ID) }
 
 func (m *memberDispatch) Memory() float64 { return overview.MemoryShare() }
 
@@ -72,7 +72,7 @@ type handlerIndex interface {
 }
 
 func (m *memberDispatch) Lookup(unit, name string) (method, expected bool) {
-	if index, ok := m.n.cfg.Handlers.(handlerIndex); ok {
+	if index := m.n.ext.index; index != nil {
 		return index.Lookup(unit, name)
 	}
 	return false, false
@@ -80,7 +80,7 @@ func (m *memberDispatch) Lookup(unit, name string) (method, expected bool) {
 
 // Due looks only at spaces with a limit on attempts, which every queue of a unit has.
 func (m *memberDispatch) Due() map[string]int {
-	s, due := m.n.control.State(), map[string]int{}
+	s, due := m.n.Cluster.State(), map[string]int{}
 	for _, g := range s.Groups {
 		h, _, err := m.n.leading(g.ID)
 		if err != nil {

@@ -23,10 +23,10 @@
 //
 // A Node is divided by the state that each part owns:
 //
-//	memberStorage   node_damage.go    the raft logs on disk, and recovery from damage
-//	memberIdentity  node_identity.go  name, incarnation and boot count
-//	peerServer      node_peers.go     the listener, connections to other members, and gossip
-//	controlPlane    control_node.go   the control group's replica and the cluster state
+//	membership.Storage   node_damage.go    the raft logs on disk, and recovery from damage
+//	membership.Identity  node_identity.go  name, incarnation and boot count
+//	membership.PeerServer      node_peers.go     the listener, connections to other members, and gossip
+//	membership.ControlPlane    control_node.go   the control group's replica and the cluster state
 //	changeBacklog   sink_spill.go     memory and disk for changes that sinks have not committed
 //	memberSecurity  security.go       certificates, logins and the admin socket
 //

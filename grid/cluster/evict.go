@@ -157,7 +157,7 @@ func (e *evictor) run() {
 	for {
 		select {
 		case <-e.due:
-		case <-e.n.ctx.Done():
+		case <-e.n.Ctx.Done():
 			return
 		}
 		for _, pool := range e.spaces().pools {
@@ -179,7 +179,7 @@ func (e *evictor) run() {
 
 // pass deletes one batch of a pool's entries, and reports whether it has. samples is scratch space.
 func (e *evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
-	ctx, cancel := context.WithTimeout(e.n.ctx, evictTime)
+	ctx, cancel := context.WithTimeout(e.n.Ctx, evictTime)
 	defer cancel()
 	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
 	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)

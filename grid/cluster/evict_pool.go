@@ -52,7 +52,7 @@ type trackedSpace struct {
 // spaces returns the spaces with a policy in the current control state.
 func (e *evictor) spaces() *evictingSpaces {
 	for {
-		old, state := e.cached.Load(), e.n.control.State()
+		old, state := e.cached.Load(), e.n.Cluster.State()
 		if old != nil && old.state == state {
 			return old
 		}
@@ -107,7 +107,7 @@ func (e *evictor) measure(pool *memoryPool) (use poolUse) {
 		use.local, use.entries = use.local+bytes, use.entries+entries
 		if !def.Together && partitions > 0 {
 			// A moving partition may be counted in two groups for a moment.
-			bytes = bytes * int64(len(e.n.control.State().Table)) / int64(partitions)
+			bytes = bytes * int64(len(e.n.Cluster.State().Table)) / int64(partitions)
 		}
 		use.estimate += bytes
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/eviction"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -122,16 +123,16 @@ func (s *useSender) run() {
 	for {
 		select {
 		case <-s.due:
-		case <-s.n.ctx.Done():
+		case <-s.n.Ctx.Done():
 			return
 		}
-		s.n.sleep(usesEvery, nil, nil)
+		s.n.Sleep(usesEvery, nil, nil)
 		s.queueing.Lock()
 		batch, s.queue = s.queue, batch[:0]
 		s.queueing.Unlock()
-		state := s.n.control.State()
+		state := s.n.Cluster.State()
 		for i := range state.Members {
-			if m := state.Members[i].ID; m != s.n.name && s.n.seemsAlive(m) {
+			if m := state.Members[i].ID; m != s.n.ID && s.n.SeemsAlive(m) {
 				s.send(m, encodeUses(state, m, batch))
 			}
 		}
@@ -169,8 +170,8 @@ func (s *useSender) send(to MemberID, body []byte) {
 // deliver sends body, and then whatever has come for the member meanwhile.
 func (s *useSender) deliver(to MemberID, body []byte) {
 	for len(body) > 0 {
-		ctx, cancel := context.WithTimeout(s.n.ctx, memberCallTime)
-		_, _ = s.n.call(ctx, to, rpc.CallUses, body) // a retry would count some uses twice
+		ctx, cancel := context.WithTimeout(s.n.Ctx, membership.CallTime)
+		_, _ = s.n.Call(ctx, to, rpc.CallUses, body) // a retry would count some uses twice
 		cancel()
 		s.sending.Lock()
 		if body, s.peers[to].body = s.peers[to].body, nil; len(body) == 0 {
@@ -230,7 +231,7 @@ func (k memberKeyspace) Use(ctx context.Context, id space.ID, key []byte) (idle 
 	}
 	for _, r := range g.Replicas {
 		var use useAnswer
-		if use, err = askMember[useAnswer](ctx, k.n, r.Member, rpc.CallUse, q); err == nil {
+		if use, err = membership.Ask[useAnswer](ctx, k.n.Member, r.Member, rpc.CallUse, q); err == nil {
 			return use.Idle, use.Frequency, nil
 		}
 	}
@@ -245,7 +246,7 @@ func (k memberKeyspace) Counted(id space.ID) int64 {
 }
 
 func (k memberKeyspace) Evicted() (total uint64) {
-	spaces := k.n.control.State().Spaces
+	spaces := k.n.Cluster.State().Spaces
 	for i := range spaces {
 		_, total = k.n.evictor.evictedCounts(spaces[i].ID)
 	}

@@ -159,21 +159,21 @@ var errFollowMoved = errors.New("cluster: a partition moved away")
 
 func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
 	s := &followStream{
-		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.control.State,
+		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.Cluster.State,
 		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
 	if req.View != nil {
-		if err := checkViewPlacement(n.control.State(), &req); err != nil {
+		if err := checkViewPlacement(n.Cluster.State(), &req); err != nil {
 			return err
 		}
 		var err error
-		if s.view, err = newViewFilter(n.control.State(), req.Space, req.View); err != nil {
+		if s.view, err = newViewFilter(n.Cluster.State(), req.Space, req.View); err != nil {
 			return err
 		}
 	}
 	groups := map[*groupReplica]struct{}{}
-	table := n.control.State().Table
+	table := n.Cluster.State().Table
 	for _, f := range req.From {
 		var h *groupReplica
 		if int(f.Partition) < len(table) {

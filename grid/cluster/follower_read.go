@@ -19,7 +19,7 @@ const usualReadGroups = 8
 // replica.Transport.ReadIndex. It returns the lookups that the leaders have to answer, which are all
 // of them unless the member has a replica of each one's group.
 func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Lookup {
-	state := n.control.State()
+	state := n.Cluster.State()
 	if state.Level < space.LevelOperations || n.refuseSealed() != nil {
 		return lookups
 	}
@@ -34,7 +34,7 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Look
 		}
 	}
 	clocks := append(make([][]byte, 0, usualReadGroups), make([][]byte, len(groups))...)
-	if !n.transport.ReadIndex(ctx, groups, clocks) {
+	if !n.Transport.ReadIndex(ctx, groups, clocks) {
 		return lookups
 	}
 	replicaFor := func(l *Lookup) int {

@@ -35,14 +35,14 @@ func TestMembersReadFromTheirOwnReplicas(t *testing.T) {
 				lookups = append(lookups, lookupOf(reader, id, strconv.Itoa(i)))
 			}
 			if rest := reader.readReplicas(t.Context(), lookups); len(rest) > 0 {
-				t.Fatalf("%s leaves %d reads to the leaders", reader.name, len(rest))
+				t.Fatalf("%s leaves %d reads to the leaders", reader.ID, len(rest))
 			}
 			if code := lookups[0].Found.Code; code != space.CodeNotFound {
 				t.Errorf("an absent key: %v", code)
 			}
 			for _, l := range lookups[1:] {
 				if got := string(l.Found.Entry.Value); got != want {
-					t.Errorf("%s reads %q under %s, want %q", reader.name, got, l.Key, want)
+					t.Errorf("%s reads %q under %s, want %q", reader.ID, got, l.Key, want)
 				}
 			}
 		}
@@ -60,11 +60,11 @@ func TestFollowerReadsEndWithTheLease(t *testing.T) {
 			time.Sleep(lease - time.Millisecond)
 			l := lookupOf(n, id, "k")
 			if rest := n.readReplicas(t.Context(), []*Lookup{l}); len(rest) > 0 || l.Found.Code != space.OK {
-				t.Errorf("%s, before the end: %v, and %d reads left", n.name, l.Found.Code, len(rest))
+				t.Errorf("%s, before the end: %v, and %d reads left", n.ID, l.Found.Code, len(rest))
 			}
 			time.Sleep(time.Millisecond)
 			if value, found := read(t, n.Router(), id, "k"); found {
-				t.Errorf("%s reads %q at the end", n.name, value)
+				t.Errorf("%s reads %q at the end", n.ID, value)
 			}
 		}
 	})
@@ -85,7 +85,7 @@ func TestFollowersLeaveSomeReadsToTheLeader(t *testing.T) {
 			for _, n := range g.nodes {
 				l := lookupOf(n, id, "k")
 				if change(&l.Get); len(n.readReplicas(t.Context(), []*Lookup{l})) != 1 {
-					t.Errorf("%s: %s has answered %v", what, n.name, l.Found.Code)
+					t.Errorf("%s: %s has answered %v", what, n.ID, l.Found.Code)
 				}
 			}
 		}

@@ -63,19 +63,18 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
 		Group: group.Group{
-			ID: id, Self: serverID(g, Replica{Member: n.name, Incarnation: n.incarnation}), Attempt: g.Bootstrap.Attempt,
-			Log: n.log.With("group", uint32(id)), Control: n.control, Staying: n.staying, Deploying: n.seemsDeploying, Order: &n.order,
+			ID: id, Self: serverID(g, Replica{Member: n.ID, Incarnation: n.Incarnation}), Attempt: g.Bootstrap.Attempt,
+			Log: n.Log.With("group", uint32(id)), Control: n.Cluster, Staying: n.Staying, Deploying: n.SeemsDeploying, Order: &n.order,
 		},
-		n: n, life: control.ReplicaLife(g, n.name), wake: make(chan struct{}, 1),
+		n: n, life: control.ReplicaLife(g, n.ID), wake: make(chan struct{}, 1),
 		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
 		largeRequests: admission.NewLongWork(maxLargeRequests, largeRequestLease),
 	}
 	h.Leadership = h.servingGroup
-	h.Ctx, h.cancel = context.WithCancel(n.ctx)
+	h.Ctx, h.cancel = context.WithCancel(n.Ctx)
 	h.hotKeys = newHotKeyScheduler(h)
-	h.archiver = archiver{Group: &h.Group, member: n, name: n.name, hasStore: n.cfg.Store != nil}
-	rows, _ := n.cfg.Sinks.(rowFinder)
-	h.archiver.misses = missLoader{Group: &h.Group, rows: rows, queues: map[space.ID]*missQueue{}}
+	h.archiver = archiver{Group: &h.Group, member: n, name: n.ID, hasStore: n.cfg.Store != nil}
+	h.archiver.misses = missLoader{Group: &h.Group, rows: n.ext.rows, queues: map[space.ID]*missQueue{}}
 	h.verifier = replicaVerifier{Group: &h.Group, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
 	h.verifier.init()
 	h.mover.h, h.mover.wake = h, make(chan struct{}, 1)
@@ -83,22 +82,22 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	n.copyThrottle.begun[id].Store(false)
 	hooks := group.Hooks{
 		Applied: h.applied, Granted: h.callers.granted, Restored: h.restored, Marked: h.verifier.marked, Settled: h.attach,
-		Spill: n.spillRestored, LacksMemoryFor: n.lacksMemoryFor, Moved: h.regrouped, Stop: n.failStop,
+		Spill: n.spillRestored, LacksMemoryFor: n.lacksMemoryFor, Moved: h.regrouped, Stop: n.FailStop,
 	}
 	if n.cfg.Store != nil {
 		hooks.Store = ownStore{h}
 	}
 	h.FSM = group.NewFSM(id, hooks)
-	storage, err := n.groupStorage(id)
+	storage, err := n.GroupStorage(id, n.hasDurableLog(id))
 	if err != nil {
 		h.cancel()
 		return nil, err
 	}
 	between, trailing := n.logSizes(h.durableLog)
 	h.Raft, err = replica.OpenGroup(replica.GroupConfig{
-		ID: uint32(id), Self: h.Self, Storage: storage, Transport: n.transport,
+		ID: uint32(id), Self: h.Self, Storage: storage, Transport: n.Transport,
 		StateMachine: h.FSM, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.Log,
-		Packs:            func() bool { return n.control.State().Level >= space.LevelPacked },
+		Packs:            func() bool { return n.Cluster.State().Level >= space.LevelPacked },
 		ReadIndexNote:    h.appendClocks,
 		OnRolledBack:     func() { wake.Signal(h.wake) },
 		OnStateLost:      h.quarantine,
@@ -106,7 +105,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		OnBacklog:        n.monitor.Admission.ReportLogDelay,
 		OnUnread:         h.FSM.Halt,
 		OnTail:           h.tail,
-		OnTailLost:       n.failStop,
+		OnTailLost:       n.FailStop,
 		SnapshotLogBytes: between,
 		TrailingBytes:    trailing,
 	})
@@ -158,7 +157,7 @@ func (h *groupReplica) detach() { h.n.feeds.store.offer(h, false, nil) }
 func (h *groupReplica) Leading(term uint64) {
 	h.Term.Store(term)
 	wake.Signal(h.wake)
-	h.n.roles.Notify()
+	h.n.Roles.Notify()
 }
 
 // Following implements replica.Observer.
@@ -169,7 +168,7 @@ func (h *groupReplica) Following(replica.ServerID, uint64) {
 	h.callers.release()
 	h.hotKeys.Release(&NotLeaderError{Group: h.ID})
 	wake.Signal(h.wake)
-	h.n.roles.Notify()
+	h.n.Roles.Notify()
 }
 
 // applied runs on the apply goroutine after every log entry. It notifies the store, the sinks and the
@@ -212,7 +211,7 @@ func (h *groupReplica) offerToStore(anew bool) {
 
 // storable returns the partitions that this replica may feed to the store.
 func (h *groupReplica) storable() map[space.PartitionID]*group.Hosted {
-	s, all := h.n.control.State(), map[space.PartitionID]*group.Hosted{}
+	s, all := h.n.Cluster.State(), map[space.PartitionID]*group.Hosted{}
 	mv, moving := control.ScaleOf(s).MoveOf(h.ID)
 	for p, c := range h.FSM.WithFrozen() {
 		if c.StoreBacked.Load() && h.durableLog {
@@ -304,4 +303,16 @@ func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Ti
 		s.h.suspectStores.Delete(s.id)
 	}
 	return img, clock, err
+}
+
+// logSizes returns the bytes of log that a group applies between snapshots, and that it keeps after one.
+func (n *localNode) logSizes(durable bool) (between, trailing int64) {
+	between, trailing = n.sizes.MemoryLog, n.sizes.MemoryLog
+	if durable {
+		between, trailing = n.sizes.DiskLog, n.sizes.DiskTrailing
+	}
+	if n.cfg.SnapshotLogBytes != 0 {
+		between = n.cfg.SnapshotLogBytes
+	}
+	return between, trailing
 }

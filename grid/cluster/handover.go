@@ -9,10 +9,10 @@ func (n *localNode) HandOver(ctx context.Context, g GroupID) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	if g == ControlGroup {
-		if _, leads := n.cgroup.Leading(); !leads {
-			return &NotLeaderError{Group: g, Leader: MemberID(n.cgroup.Status().Leader.Member)}
+		if _, leads := n.ControlRaft.Leading(); !leads {
+			return &NotLeaderError{Group: g, Leader: MemberID(n.ControlRaft.Status().Leader.Member)}
 		}
-		return n.awaitStepDown(ctx, g, n.handOverControl(ctx), func() bool { _, leads := n.cgroup.Leading(); return !leads })
+		return n.awaitStepDown(ctx, g, n.HandOverControl(ctx), func() bool { _, leads := n.ControlRaft.Leading(); return !leads })
 	}
 	h := n.replicaOf(g)
 	if h == nil {
@@ -28,7 +28,7 @@ func (n *localNode) HandOver(ctx context.Context, g GroupID) error {
 // happens slightly after raft reports the transfer.
 func (n *localNode) awaitStepDown(ctx context.Context, g GroupID, taken bool, ended func() bool) error {
 	for taken {
-		changed := n.roles.Changed()
+		changed := n.Roles.Changed()
 		if ended() {
 			return nil
 		}

@@ -63,13 +63,13 @@ func TestHandOver(t *testing.T) {
 			t.Errorf("a group that there is not: %v", err)
 		}
 		for name, n := range g.nodes {
-			if _, leads := n.cgroup.Leading(); !leads {
+			if _, leads := n.ControlRaft.Leading(); !leads {
 				continue
 			}
 			if err := n.HandOver(ctx, ControlGroup); err != nil {
 				t.Errorf("%s hands the control group over: %v", name, err)
 			}
-			if _, leads := n.cgroup.Leading(); leads {
+			if _, leads := n.ControlRaft.Leading(); leads {
 				t.Errorf("%s still leads the control group", name)
 			}
 			break
@@ -85,8 +85,8 @@ func TestWall(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close()
-	if n.incarnation != uint64(then.UnixNano()) {
-		t.Errorf("incarnation %d at %d", n.incarnation, then.UnixNano())
+	if n.Incarnation != uint64(then.UnixNano()) {
+		t.Errorf("incarnation %d at %d", n.Incarnation, then.UnixNano())
 	}
 	if err := n.Ready(t.Context()); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -23,22 +24,22 @@ func (n *localNode) PrepareStop(ctx context.Context) error {
 	// one therefore sees the other.
 	n.dismissal.stopping.Store(true)
 	// A handover takes two members that go, and enough others for all copies.
-	if s := n.control.State(); s.Copies < fewestVoters || len(keptMembers(s)) < s.Copies+2 || n.dismissal.ended.Load() {
+	if s := n.Cluster.State(); s.Copies < fewestVoters || len(membership.KeptMembers(s)) < s.Copies+2 || n.dismissal.ended.Load() {
 		return nil
 	}
 	// The member hands over, or gives up, only when two surveys in a row agree. That gives the others in
 	// a cluster that stops as a whole time to say so, and keeps one late answer from ending a handover.
 	for round, was := 0, false; ; round++ {
-		s := n.control.State()
+		s := n.Cluster.State()
 		all := surveyCollector{n}.all(ctx, s)
-		needed := all.neededBy(s, n.name)
+		needed := all.neededBy(s, n.ID)
 		possible := all.canHandOver(s, needed)
 		switch {
 		case len(needed) == 0:
 			return nil
 		case round == 0, possible != was, ctx.Err() != nil:
 		case !possible:
-			n.log.Info("too few members stay to take over the votes of this one", "groups", needed)
+			n.Log.Info("too few members stay to take over the votes of this one", "groups", needed)
 			return nil
 		case s.Level < space.LevelOperations:
 			return fmt.Errorf("cluster: groups %v have no quorum without this member, which cannot hand over its votes before spacegrid upgrade finish", needed)
@@ -54,15 +55,15 @@ func (n *localNode) PrepareStop(ctx context.Context) error {
 // announceStop records in the control state that this member is stopping, which makes the leaders
 // replace replicas. The membershipController clears the record when the member is back.
 func (n *localNode) announceStop(ctx context.Context, s *State, needed []int) {
-	if a, _ := control.AbsenceOf(s, n.name); a.Problem != "" {
+	if a, _ := control.AbsenceOf(s, n.ID); a.Problem != "" {
 		return
 	}
-	n.log.Info("handing over votes before stopping", "groups", needed)
+	n.Log.Info("handing over votes before stopping", "groups", needed)
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
-	absence := control.Absence{Member: n.name, Incarnation: n.incarnation, Since: n.cfg.Wall().Unix(), Problem: control.Stopping}
-	if err := n.decideOrFail(ctx, &control.SetAbsence{Absence: absence}); err != nil {
-		n.log.Debug("the stop is not recorded yet", "err", err)
+	absence := control.Absence{Member: n.ID, Incarnation: n.Incarnation, Since: n.cfg.Wall().Unix(), Problem: control.Stopping}
+	if err := n.DecideOrFail(ctx, &control.SetAbsence{Absence: absence}); err != nil {
+		n.Log.Debug("the stop is not recorded yet", "err", err)
 	}
 }
 

@@ -64,8 +64,8 @@ func TestAnOrderlyStopLeavesAQuorum(t *testing.T) {
 			}
 		}
 		serves("", "1")
-		placement := func() string { return fmt.Sprint(g.nodes["a"].control.State().Groups) }
-		before, all := placement(), sortedKeys(g.nodes)
+		placement := func() string { return fmt.Sprint(g.nodes["a"].Cluster.State().Groups) }
+		before, all := placement(), sortedNames(g.nodes)
 		if took := g.terminate(all...); took > reachTime+2*stopEvery {
 			t.Errorf("all five have waited for %v", took)
 		}
@@ -89,7 +89,7 @@ func TestAnOrderlyStopLeavesAQuorum(t *testing.T) {
 func TestARollingRestartMovesNothing(t *testing.T) {
 	inRig(t, 3, NodeConfig{Dir: "data", Groups: 1, Partitions: 1}, func(t *testing.T, g *rig, r *Router) {
 		before := r.State().Groups[0].Version
-		for _, name := range sortedKeys(g.nodes) {
+		for _, name := range sortedNames(g.nodes) {
 			if took := g.terminate(name); took > 0 {
 				t.Errorf("%s has waited for %v", name, took)
 			}
@@ -97,7 +97,7 @@ func TestARollingRestartMovesNothing(t *testing.T) {
 			g.ready()
 			g.until("the next may stop", func(s *scale.Status) bool { return s.Safe })
 		}
-		if after := g.nodes["a"].control.State().Groups[0].Version; after != before {
+		if after := g.nodes["a"].Cluster.State().Groups[0].Version; after != before {
 			t.Errorf("the group has changed from version %d to %d", before, after)
 		}
 	})

@@ -17,7 +17,7 @@ var _ View = (*hotkey.View)(nil)
 func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	n := h.n
 	return hotkey.NewScheduler(h.Ctx, hotkey.Config{
-		Group: h.ID, Member: string(n.name), Logger: h.Log, State: n.control.State, Refresh: n.agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
+		Group: h.ID, Member: string(n.ID), Logger: h.Log, State: n.Cluster.State, Refresh: n.Agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
 			n.monitor.Usage.Ops(ops, true)

@@ -128,7 +128,7 @@ func TestEveryCallerOfAHotEntryCountsOnce(t *testing.T) {
 					case <-done:
 						open = false
 					case <-time.After(200 * time.Millisecond):
-						for _, name := range sortedKeys(g.nodes) {
+						for _, name := range sortedNames(g.nodes) {
 							h := g.nodes[name].replicaOf(1)
 							if h == nil || h.serving() == nil {
 								continue
@@ -309,7 +309,7 @@ func TestAFullLineRefusesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newQueueing(t, &turnstile{})
 		var got numbers
-		other := NewRouter(RouterConfig{Topology: topology{&x.n.controlPlane}, Self: x.n.name, Local: x.n})
+		other := NewRouter(RouterConfig{Topology: x.n.Topology(), Self: x.n.ID, Local: x.n})
 		defer other.Close()
 		for i := range rpc.MaxLine {
 			r := []*Router{x.r, other}[i%2] // no client has so many requests open in one partition

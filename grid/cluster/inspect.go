@@ -145,7 +145,7 @@ func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
 	case "partitions":
 		view, err = in.partitionViews(ctx)
 	case "table":
-		view = NewTable(n.control.State())
+		view = NewTable(n.Cluster.State())
 	case "digest":
 		view, err = in.digestViews(ctx)
 	case "verify":
@@ -154,7 +154,7 @@ func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
 		view = in.pumpView()
 	case "sinks":
 		view = []any{}
-		if s, ok := n.cfg.Sinks.(StoreInspector); ok {
+		if s := n.ext.sinkStatus; s != nil {
 			view = s.Inspect()
 		}
 	case "spaces":
@@ -164,7 +164,7 @@ func (n *localNode) Inspect(ctx context.Context, what string) ([]byte, error) {
 	case "scale":
 		view, err = surveyCollector{n}.status(ctx)
 	case "upgrade":
-		view = newLevelUpgrader(&n.controlPlane).upgradeView(ctx)
+		view = n.Upgrade(ctx)
 	default:
 		if view, err = in.monitored(ctx, what); view != nil || err != nil {
 			break
@@ -184,15 +184,15 @@ type inspector struct{ n *localNode }
 // statusView returns an error if a group is too busy to be inspected, together with the rest of the
 // view.
 func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) {
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	v := &statusView{
-		Member: in.n.name, Incarnation: in.n.incarnation, Boot: in.n.boot, Cluster: s.Cluster, Version: s.Version,
+		Member: in.n.ID, Incarnation: in.n.Incarnation, Boot: in.n.Boot, Cluster: s.Cluster, Version: s.Version,
 		Formed: s.Formed(), Ready: s.Formed(), Addr: in.n.Addr(), Wall: in.n.cfg.Wall(), Groups: []groupView{},
 	}
 	if in.n.spill != nil {
 		v.SpillBytes = in.n.spill.Bytes()
 	}
-	if missing := in.n.missing.Load(); missing != nil {
+	if missing := in.n.Missing.Load(); missing != nil {
 		v.Missing = *missing
 	}
 	var marks map[space.PartitionID]space.Seq
@@ -200,19 +200,19 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		marks = in.n.cfg.Store.Watermarks()
 	}
 	differs := ""
-	if in.n.controlDiffers() != "" {
+	if in.n.ControlDiffers() != "" {
 		differs = stateDiffers
 	}
-	cs := in.n.cgroup.Status()
+	cs := in.n.ControlRaft.Status()
 	v.Groups = append(v.Groups, groupView{
 		Group: ControlGroup, Role: cs.Role.String(), Serving: cs.Serving, Term: cs.Term, Leader: cs.Leader.Member,
-		Applied: cs.Applied, Last: cs.Last, Self: in.n.controlID.String(), Voters: voters(cs.Members), State: differs, raft: cs,
+		Applied: cs.Applied, Last: cs.Last, Self: in.n.ControlID.String(), Voters: voters(cs.Members), State: differs, raft: cs,
 	})
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		h := in.n.groups[g.ID].Load()
 		// A member stays ready while it gains another replica, or while an empty group bootstraps.
-		r, mine := g.Replica(in.n.name)
+		r, mine := g.Replica(in.n.ID)
 		extra := !slices.Contains(s.Table, g.ID) ||
 			s.Level >= space.LevelManaged && r.Role == Learner && !control.Returns(g, r) && g.MendedTimes(r.Member) == 0
 		if h == nil {
@@ -226,7 +226,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		v.Ready = v.Ready && (extra || st.Leader.Member != "") && state != stateQuarantined
 		voting := voters(st.Members)
 		v.Groups = append(v.Groups, groupView{
-			State: state, Differing: differing, Mended: g.MendedTimes(in.n.name),
+			State: state, Differing: differing, Mended: g.MendedTimes(in.n.ID),
 			Voters: voting, Learners: len(st.Members) - len(voting),
 			Group: g.ID, Role: st.Role.String(), Serving: h.serving() != nil, Term: st.Term, Leader: st.Leader.Member,
 			Applied: st.Applied, Last: st.Last, Partitions: len(h.FSM.All()),
@@ -258,7 +258,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		busy = cmp.Or(busy, err)
 		v.Ready = v.Ready && len(shown.Copying) == 0
 	}
-	if d, ok := in.n.cfg.Handlers.(deployer); ok {
+	if d := in.n.ext.deployer; d != nil {
 		d.Deploying(func(unit, step string) {
 			if v.Ready {
 				v.Ready, v.Deploying = false, fmt.Sprintf("unit %s is being deployed: %s", unit, step)
@@ -270,13 +270,13 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 
 func (in inspector) memberViews() []memberView {
 	seems := map[MemberID]string{}
-	if in.n.gossip != nil {
-		for _, p := range in.n.gossip.Members() {
+	if in.n.Gossip != nil {
+		for _, p := range in.n.Gossip.Members() {
 			seems[p.Member] = p.Status.String()
 		}
 	}
 	views := []memberView{}
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	for i := range s.Members {
 		m := &s.Members[i]
 		views = append(views, memberView{
@@ -361,7 +361,7 @@ func (in inspector) digestViews(ctx context.Context) ([]digestView, error) {
 
 // pumpView shows the progress of this member's store.
 func (in inspector) pumpView() any {
-	if s, ok := in.n.cfg.Store.(StoreInspector); ok {
+	if s := in.n.ext.storeStatus; s != nil {
 		return s.Inspect()
 	}
 	views := []map[string]any{}

@@ -31,7 +31,7 @@ func obstacleOf(def *space.Definition) *jobstate.Obstacle {
 
 // sampleJobs adds the queues and schedules of a group to its content, and reports whether it could.
 func (in inspector) sampleJobs(ctx context.Context, g GroupID, content *overview.Content) bool {
-	s, h := in.n.control.State(), in.n.groups[g].Load()
+	s, h := in.n.Cluster.State(), in.n.groups[g].Load()
 	queues := queuesOf(s)
 	tasks, scheduled := s.Space(jobstate.TaskSpace)
 	if scheduled = scheduled && s.Level >= space.LevelStructures; h == nil || len(queues) == 0 && !scheduled {
@@ -84,7 +84,7 @@ func appendSchedules(dst []jobstate.Schedule, p *space.Partition, tasks space.ID
 
 // operations returns what this member has served of each of the first overview.MaxSpaces spaces.
 func (in inspector) operations() map[string]meter.Operations {
-	s, byName := in.n.control.State(), map[string]meter.Operations{}
+	s, byName := in.n.Cluster.State(), map[string]meter.Operations{}
 	byID := in.n.monitor.Usage.Spaces(func(id space.ID) bool {
 		_, ok := s.SpaceByID(id)
 		return ok
@@ -99,7 +99,7 @@ func (in inspector) operations() map[string]meter.Operations {
 
 // hotKeys returns the keys of a space that this member has served most.
 func (in inspector) hotKeys(name string) []meter.HotKey {
-	if def, ok := in.n.control.State().Space(name); ok {
+	if def, ok := in.n.Cluster.State().Space(name); ok {
 		return in.n.monitor.Usage.HotKeys(def.ID)
 	}
 	return []meter.HotKey{}

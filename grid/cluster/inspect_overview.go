@@ -52,10 +52,10 @@ func (in inspector) monitored(ctx context.Context, question string) (any, error)
 
 // Ask implements overview.Source.
 func (in inspector) Ask(ctx context.Context, m *overview.Member, what string) ([]byte, error) {
-	if m.Name == string(in.n.name) {
+	if m.Name == string(in.n.ID) {
 		return in.n.Inspect(ctx, what)
 	}
-	svc, err := in.n.links.Service(ctx, m.Name)
+	svc, err := in.n.Links.Service(ctx, m.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (in inspector) Ask(ctx context.Context, m *overview.Member, what string) ([
 
 // Sample implements overview.Source.
 func (in inspector) Sample() *overview.Sample {
-	ctx, cancel := context.WithTimeout(in.n.ctx, sampleTime)
+	ctx, cancel := context.WithTimeout(in.n.Ctx, sampleTime)
 	defer cancel()
 	status, busy := in.statusView(ctx)
 	s := &overview.Sample{Ready: status.Ready, Missing: status.Missing, Operations: in.operations()}
@@ -72,10 +72,10 @@ func (in inspector) Sample() *overview.Sample {
 	if busy == nil {
 		s.Entries = new(int64(status.Entries))
 	}
-	if in.n.gossip != nil {
-		s.Twins, s.Foreign, s.Emptied = gossip.Twins(in.n.gossip), gossip.Foreign(in.n.gossip), in.n.emptiedByGossip()
-		if own := in.n.twin.Load(); own != nil && time.Since(own.at) < gossip.TwinTime {
-			s.Twins[string(in.n.name)] = own.text
+	if in.n.Gossip != nil {
+		s.Twins, s.Foreign, s.Emptied = gossip.Twins(in.n.Gossip), gossip.Foreign(in.n.Gossip), in.n.EmptiedByGossip()
+		if twin := in.n.TwinAddr(); twin != "" {
+			s.Twins[string(in.n.ID)] = twin
 		}
 	}
 	if gate := in.n.security.gate; gate != nil {
@@ -100,7 +100,7 @@ func (in inspector) Sample() *overview.Sample {
 			Differing: partitionNumbers(g.Differing), Copying: partitionNumbers(g.Copying), Queued: g.raft.Waiting, Content: g.content,
 		})
 	}
-	if in.n.storage != nil {
+	if in.n.Logs != nil {
 		s.Disk = &overview.Disk{Dir: in.n.cfg.Dir, Stalled: stalled}
 	}
 	return s
@@ -146,7 +146,7 @@ func (in inspector) sizes(g GroupID, used map[space.ID]bool) map[string]overview
 		return nil
 	}
 	sizes := map[string]overview.Size{}
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	spaces := s.Spaces
 	for i := range min(len(spaces), overview.MaxSpaces) {
 		if !used[spaces[i].ID] {
@@ -170,9 +170,9 @@ func (in inspector) sizes(g GroupID, used map[space.ID]bool) map[string]overview
 
 // Agreed implements overview.Source.
 func (in inspector) Agreed() *overview.View {
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	v := &overview.View{
-		Cluster: cmp.Or(in.n.cfg.ClusterName, "spacegrid"), By: string(in.n.name), Addr: in.n.Addr(),
+		Cluster: cmp.Or(in.n.cfg.ClusterName, "spacegrid"), By: string(in.n.ID), Addr: in.n.Addr(),
 		Formed: s.Formed(), Level: int(s.Level), Copies: s.Copies, Members: in.agreedMembers(s), Groups: agreedGroups(s),
 		Partitions: make([]overview.Partition, len(s.Table)), Spaces: []overview.Space{}, Sinks: []overview.Sink{},
 	}
@@ -180,7 +180,7 @@ func (in inspector) Agreed() *overview.View {
 		v.GroupPolicy = groupsSetting(s)
 	} else {
 		v.Waiting = "this member has yet to hear from the leader of its cluster"
-		if why := in.n.unformed.Load(); why != nil {
+		if why := in.n.Unformed.Load(); why != nil {
 			v.Waiting = strings.TrimPrefix(*why, "cluster: ")
 		}
 	}
@@ -216,13 +216,13 @@ func (in inspector) agreedMembers(s *State) []overview.Member {
 			})
 		}
 	}
-	peers := in.n.peers()
+	peers := in.n.Peers()
 	if !s.Formed() {
 		for _, p := range peers {
 			members = append(members, overview.Member{Name: string(p.Member), Peer: p.Peer, RESP: p.RESP, HTTP: p.HTTP, Zone: p.Zone})
 		}
-	} else if in.n.gossip != nil {
-		peers = in.n.gossip.Members()
+	} else if in.n.Gossip != nil {
+		peers = in.n.Gossip.Members()
 	}
 	for _, p := range peers {
 		if i := slices.IndexFunc(members, func(m overview.Member) bool { return m.Name == string(p.Member) }); i >= 0 {

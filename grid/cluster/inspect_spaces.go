@@ -23,7 +23,7 @@ type spaceView struct {
 // the same instant.
 func (in inspector) spaceViews() []spaceView {
 	views := []spaceView{}
-	s := in.n.control.State()
+	s := in.n.Cluster.State()
 	for i := range s.Spaces {
 		id := s.Spaces[i].ID
 		v := spaceView{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit}

@@ -45,8 +45,8 @@ type verifyView struct {
 
 // verifyViews verifies every partition that this member leads and counts its misplaced entries.
 func (in inspector) verifyViews(ctx context.Context) ([]verifyView, error) {
-	if _, leads := in.n.cgroup.Leading(); leads {
-		in.n.compareControl(ctx)
+	if _, leads := in.n.ControlRaft.Leading(); leads {
+		in.n.CompareControl(ctx)
 	}
 	views := []verifyView{}
 	for i := range in.n.groups {

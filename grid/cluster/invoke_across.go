@@ -27,7 +27,7 @@ type acrossFunc func(ctx context.Context, call *Invocation, left time.Duration) 
 
 // across returns the invoker of a call whose handler may use any partition, and nil for other calls.
 func (n *localNode) across(call *Invocation) acrossInvoker {
-	if invoker, ok := n.cfg.Handlers.(acrossInvoker); ok && invoker.Across(call) {
+	if invoker := n.ext.across; invoker != nil && invoker.Across(call) {
 		return invoker
 	}
 	return nil

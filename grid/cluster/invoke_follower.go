@@ -16,7 +16,7 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 		return n.invokeOnLeader(ctx, g, call)
 	}
 	h := n.replicaOf(g)
-	handlers, _ := n.cfg.Handlers.(acrossInvoker)
+	handlers := n.ext.across
 	if h == nil || handlers == nil || !handlers.Hosts(call) || call.Repeat || len(call.Scatter) > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}

@@ -29,7 +29,7 @@ func (h *groupReplica) run() {
 	timer := time.NewTimer(dutyEvery)
 	defer timer.Stop()
 	for {
-		changed := h.n.states.Changed()
+		changed := h.n.States.Changed()
 		h.runOnce()
 		if h.Ctx.Err() != nil {
 			return
@@ -157,7 +157,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	if h.Term.Load() != term || h.Quarantined.Load() {
 		h.lead.CompareAndSwap(l, nil)
 	}
-	h.n.roles.Notify()
+	h.n.Roles.Notify()
 	h.Log.Info("leads", "term", term, "partitions", len(bases))
 	return l, nil
 }

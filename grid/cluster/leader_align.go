@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
@@ -100,9 +99,9 @@ func completeGroup(ctx context.Context, h *group.Group, s *State, g *Group, memb
 // promoteVoters adds the other voters to a group that this replica has bootstrapped and that does not
 // serve yet.
 func (h *groupReplica) promoteVoters() {
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	g, ok := s.Group(h.ID)
-	if !ok || g.Stage != Bootstrapping || g.Bootstrap.Attempt != h.Attempt || g.Bootstrap.Member != h.n.name {
+	if !ok || g.Stage != Bootstrapping || g.Bootstrap.Attempt != h.Attempt || g.Bootstrap.Member != h.n.ID {
 		return
 	}
 	ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
@@ -117,7 +116,7 @@ func (h *groupReplica) promoteVoters() {
 func (h *groupReplica) votersPromoted(g *Group) bool {
 	members := h.Members()
 	for _, r := range g.Replicas {
-		if r.Role == Voter && !members[serverID(g, r)] && h.n.staying(r.Member) {
+		if r.Role == Voter && !members[serverID(g, r)] && h.n.Staying(r.Member) {
 			return false
 		}
 	}
@@ -175,14 +174,14 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 		}
 		if lp.needed(s, &step) && !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
 			// A dead replica can be removed at once, which makes way for its successor.
-			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !lp.member.seemsAlive(r.Member) })
+			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !lp.member.SeemsAlive(r.Member) })
 			if dead < 0 {
 				return false, nil
 			}
 			step.Replica = m.Remove[dead]
 			step.Replicas = slices.DeleteFunc(slices.Clone(g.Replicas), func(r Replica) bool { return r == step.Replica })
 		}
-		reply, err := lp.member.decide(ctx, &SetReplicas{Group: g.ID, Version: g.Version, Replicas: step.Replicas})
+		reply, err := lp.member.Decide(ctx, &SetReplicas{Group: g.ID, Version: g.Version, Replicas: step.Replicas})
 		if err == nil {
 			err = reply.Err()
 		}
@@ -197,7 +196,7 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 // needed reports whether a step removes a live voter, whose store the others may still need.
 func (lp *leaderLoop) needed(s *State, step *Step) bool {
 	r := step.Replica
-	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && lp.member.seemsAlive(r.Member)
+	return step.Kind == Remove && r.Role == Voter && !superseded(r, s) && lp.member.SeemsAlive(r.Member)
 }
 
 // prefer transfers leadership to the preferred replica, so that leaders are spread as placement
@@ -239,26 +238,11 @@ func (lp *leaderLoop) prefer(ctx context.Context, s *State, g *Group) (err error
 // group's replicas have settled.
 func (lp *leaderLoop) stepDown(ctx context.Context) error {
 	s := lp.Control.State()
-	if deploying(lp.cfg) {
+	if lp.ext.deploying() {
 		return lp.yield(ctx, s)
 	}
 	if g, ok := s.Group(lp.ID); ok && !control.ShouldLead(s, MemberID(lp.Self.Member)) {
 		return lp.prefer(ctx, s, g)
 	}
 	return nil
-}
-
-// seemsAlive reports whether gossip has not declared a member dead.
-func (n *localNode) seemsAlive(m MemberID) bool {
-	return slices.ContainsFunc(n.peers(), func(p Peer) bool { return p.Member == m })
-}
-
-// staying reports whether gossip sees a member as alive and neither draining nor leaving.
-func (n *localNode) staying(m MemberID) bool {
-	for _, p := range n.peers() {
-		if p.Member == m {
-			return p.Status == Alive && p.Flags&FlagLeaving == 0 && p.Flags&(FlagDraining|gossip.FlagDeploying) != FlagDraining
-		}
-	}
-	return false
 }

@@ -12,7 +12,7 @@ func TestLeadershipReturnsAfterAPause(t *testing.T) {
 		g.gossip.Isolate("c")
 		g.net.Cut("c", "a")
 		g.net.Cut("c", "b")
-		seen := func() bool { return g.nodes["a"].staying("c") || g.nodes["b"].staying("c") }
+		seen := func() bool { return g.nodes["a"].Staying("c") || g.nodes["b"].Staying("c") }
 		g.eventually("c is missed", func() bool { return !seen() && !g.leadsAny("c") })
 		time.Sleep(3 * time.Second)
 

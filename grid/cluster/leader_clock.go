@@ -26,7 +26,7 @@ const clockSlack = time.Second
 // skipOutage advances the clocks of partitions with leases by the time they were without a leader. It
 // runs during takeover, after the epochs are raised, and proposes nothing if there are no leases.
 func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	if h.lacksReading(ctx) {
 		h.n.borrowReadings(ctx, h.ID)
 	}

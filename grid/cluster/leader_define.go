@@ -141,11 +141,11 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *grou
 	// IDs are assigned in order. If LastSpace has reached id, the space is either in the state or
 	// deleted.
 	for {
-		changed := h.n.states.Changed()
-		s := h.n.control.State()
+		changed := h.n.States.Changed()
+		s := h.n.Cluster.State()
 		if def, ok := s.SpaceByID(id); ok {
 			err := l.ProposeSystem(ctx, defining(p.Partition, s, def))
-			if since := changedSpaces(s.Spaces, h.n.control.State().Spaces); slices.Contains(since, id) || slices.Contains(since, def.DeadLetter) {
+			if since := changedSpaces(s.Spaces, h.n.Cluster.State().Spaces); slices.Contains(since, id) || slices.Contains(since, def.DeadLetter) {
 				l.definedStale.Store(true)
 			}
 			if err != nil {

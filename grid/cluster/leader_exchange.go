@@ -83,7 +83,7 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 			return true, err
 		}
 	}
-	if err := lp.member.decideOrFail(ctx, change); err != nil {
+	if err := lp.member.DecideOrFail(ctx, change); err != nil {
 		return true, fmt.Errorf("move group %d: %w", g.ID, err)
 	}
 	return true, nil
@@ -114,11 +114,11 @@ func (x *replicaExchange) remove(ctx context.Context, g *Group, id replica.Serve
 	if _, there := lp.Members()[id]; !there {
 		return nil
 	}
-	if err := lp.member.agree(ctx); err != nil {
+	if err := lp.member.Agree(ctx); err != nil {
 		return err
 	}
 	if now, ok := lp.Control.State().Group(g.ID); !ok || now.Version != g.Version {
-		return errOpen
+		return errUnsettled
 	}
 	return lp.Raft.Remove(ctx, id)
 }
@@ -174,5 +174,5 @@ func (x *replicaExchange) watch(ctx context.Context, r Replica, id replica.Serve
 
 func (x *replicaExchange) passOver(ctx context.Context, r Replica, problem string) error {
 	x.loop.Log.Warn("a member gets no copies for a while", "peer", r.Member, "reason", problem)
-	return x.loop.member.decideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: x.loop.cfg.Wall().Unix(), Problem: problem}})
+	return x.loop.member.DecideOrFail(ctx, &control.SetAbsence{Absence: control.Absence{Member: r.Member, Incarnation: r.Incarnation, Since: x.loop.cfg.Wall().Unix(), Problem: problem}})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -17,6 +18,7 @@ type leaderLoop struct {
 	*group.Group
 	l        *leadership
 	cfg      *NodeConfig
+	ext      *extensions
 	security *memberSecurity
 	member   leaderMember
 	replica  leaderReplica
@@ -40,10 +42,10 @@ type leaderLoop struct {
 
 // leaderMember is what a leaderLoop needs from its member.
 type leaderMember interface {
-	decide(ctx context.Context, c Command) (Reply, error)
-	decideOrFail(ctx context.Context, c Command) error
-	agree(ctx context.Context) error
-	seemsAlive(m MemberID) bool
+	Decide(ctx context.Context, c Command) (Reply, error)
+	DecideOrFail(ctx context.Context, c Command) error
+	Agree(ctx context.Context) error
+	SeemsAlive(m MemberID) bool
 	logShare() int64
 }
 
@@ -61,7 +63,7 @@ type leaderReplica interface {
 // newLeaderLoop returns the loop for a new term.
 func (h *groupReplica) newLeaderLoop(l *leadership) *leaderLoop {
 	lp := &leaderLoop{
-		Group: &h.Group, l: l, cfg: &h.n.cfg, security: &h.n.security, member: h.n, replica: h,
+		Group: &h.Group, l: l, cfg: &h.n.cfg, ext: &h.n.ext, security: &h.n.security, member: h.n, replica: h,
 		archiver: &h.archiver, evictor: &h.n.evictor, verifier: &h.verifier,
 	}
 	lp.exchange.loop = lp
@@ -73,11 +75,11 @@ func (h *groupReplica) weights(ctx context.Context, l *leadership) map[space.Par
 }
 
 func (h *groupReplica) askCapacity(ctx context.Context, m MemberID, need capacityRequest) (refusal string, err error) {
-	return askMember[string](ctx, h.n, m, rpc.CallRoom, need)
+	return membership.Ask[string](ctx, h.n.Member, m, rpc.CallRoom, need)
 }
 
 func (h *groupReplica) askSurvey(ctx context.Context, m MemberID) (memberSurvey, error) {
-	return askMember[memberSurvey](ctx, h.n, m, rpc.CallSurvey, nil)
+	return membership.Ask[memberSurvey](ctx, h.n.Member, m, rpc.CallSurvey, nil)
 }
 
 // round runs each of the leader's periodic tasks once. A task that fails is retried in the next

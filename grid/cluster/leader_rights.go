@@ -63,7 +63,7 @@ func (lp *leaderLoop) dismissRefused(ctx context.Context) error {
 		return err
 	}
 	// Catch up first: the previous leader may have known of a grant that this member has not seen.
-	if err := lp.member.agree(ctx); err != nil {
+	if err := lp.member.Agree(ctx); err != nil {
 		return err
 	}
 	lp.security.gate.Sync()

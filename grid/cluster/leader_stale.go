@@ -25,19 +25,3 @@ func (lp *leaderLoop) dismissStale(ctx context.Context, members map[replica.Serv
 	}
 	return false, nil
 }
-
-// dismissStale removes a replica from the control group if it has lost acknowledged log entries. Its
-// member is still in the cluster, so it is added again as a learner and votes once it has caught up.
-//
-// The control group stores the table of replica incarnations and has none for itself, nor does it
-// need one. A stale replica can do harm only by voting, which ends when the others commit its
-// removal. By the time it votes again, its log has the whole term in which it was detected, so it
-// rejects any candidate that it might have voted for before.
-func (g *controlReconciler) dismissStale(ctx context.Context, in map[replica.ServerID]bool) (done bool, err error) {
-	for id := range in {
-		if id != g.identity.controlID && g.plane.cgroup.RolledBack(id) {
-			return true, g.plane.cgroup.Remove(ctx, id)
-		}
-	}
-	return false, nil
-}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -127,7 +128,7 @@ func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.S
 	if lp.cfg.Store == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup

@@ -22,7 +22,7 @@ func TestALargeCommitNeedsItsLevel(t *testing.T) {
 			t.Errorf("the router: %v", call.Err)
 		}
 		c := space.Command{Session: 1, Sequence: 1, Ops: ops}
-		err := n.Submit(t.Context(), n.control.State().Table[0], []Submission{{Command: c.Append(nil)}})[0].Err
+		err := n.Submit(t.Context(), n.Cluster.State().Table[0], []Submission{{Command: c.Append(nil)}})[0].Err
 		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "needs level 13") {
 			t.Errorf("the leader: %v", err)
 		}

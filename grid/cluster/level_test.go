@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -44,7 +45,7 @@ func (g *rig) raiseTo(level space.Level) {
 	g.t.Helper()
 	g.eventually("the level is decided", func() bool {
 		n := g.nodes[g.controlLeader()]
-		reply, err := n.decide(g.t.Context(), &RaiseLevel{Level: level, Version: n.control.State().Version})
+		reply, err := n.Decide(g.t.Context(), &RaiseLevel{Level: level, Version: n.Cluster.State().Version})
 		if err != nil || reply.Code != OK && reply.Code != CodeConflict {
 			g.t.Fatal(reply, err)
 		}
@@ -71,8 +72,8 @@ func TestNewClusterBeginsAtTheNewestLevel(t *testing.T) {
 			}
 			g.eventually("everything is at its level", func() bool { return g.levels(want) })
 			for _, n := range g.nodes {
-				if n.cgroup.Status().Snapshot == 0 {
-					t.Errorf("%s has not written the level down", n.name)
+				if n.ControlRaft.Status().Snapshot == 0 {
+					t.Errorf("%s has not written the level down", n.ID)
 				}
 			}
 		})
@@ -96,7 +97,7 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 			if err != nil || reply.Code != want {
 				t.Fatalf("%s finishes: %+v, %v", by, reply, err)
 			}
-			var v upgradeView
+			var v membership.UpgradeView
 			if g.inspect(by, "upgrade", &v); !slices.Equal(v.HeldBy, heldBy) {
 				t.Fatalf("%s says: %+v, want it held by %v", by, v, heldBy)
 			}
@@ -117,15 +118,16 @@ func TestAnUpgradeIsFinishedWhenAllMembersKnowTheLevel(t *testing.T) {
 		finish("b", CodeNotUpgraded, "c")
 		g.start("c")
 		g.ready()
-		before := g.nodes["a"].cgroup.Applied()
+		before := g.nodes["a"].ControlRaft.Applied()
 		raised := finish("c", OK)
 		for _, n := range g.nodes {
-			made, err := n.controlDigest(t.Context())
-			if n.control.State().Version != raised.Version {
-				made.since = before + 1 // the new start of c was agreed on after the level
+			digest, err := n.AnswerPeer(t.Context(), rpc.CallControlDigest, nil)
+			made, _ := binary.Uvarint(digest) // the entry that made the state
+			if n.Cluster.State().Version != raised.Version {
+				made = before + 1 // the new start of c was agreed on after the level
 			}
-			if covered := n.cgroup.Status().Snapshot; err != nil || covered < made.since {
-				t.Errorf("%s has a snapshot of entry %d, and the level was raised by %d: an earlier program could start (%v)", n.name, covered, made.since, err)
+			if covered := n.ControlRaft.Status().Snapshot; err != nil || covered < made {
+				t.Errorf("%s has a snapshot of entry %d, and the level was raised by %d: an earlier program could start (%v)", n.ID, covered, made, err)
 			}
 		}
 		finish("a", OK) // once more
@@ -140,10 +142,10 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 		g.startEarly("a", "b")
 		create := &CreateSpace{Definition: space.Definition{Name: "later", Extra: []byte{7, 1, 9}}}
 		for _, n := range g.nodes {
-			applied := n.cgroup.Applied()
+			applied := n.ControlRaft.Applied()
 			reply, err := n.Control(t.Context(), create)
-			if err != nil || !errors.Is(reply.Err(), ErrLevel) || !strings.Contains(reply.Err().Error(), "spacegrid upgrade status") || n.cgroup.Applied() != applied {
-				t.Errorf("%s: %v, %v", n.name, reply.Err(), err)
+			if err != nil || !errors.Is(reply.Err(), ErrLevel) || !strings.Contains(reply.Err().Error(), "spacegrid upgrade status") || n.ControlRaft.Applied() != applied {
+				t.Errorf("%s: %v, %v", n.ID, reply.Err(), err)
 			}
 		}
 		if reply, err := g.nodes["a"].Control(t.Context(), &RaiseLevel{}); err != nil || reply.Code != OK {
@@ -155,7 +157,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 		}
 		for _, n := range g.nodes {
 			g.eventually("the partitions know the space", func() bool {
-				for _, group := range n.control.State().Groups {
+				for _, group := range n.Cluster.State().Groups {
 					for _, p := range n.replicaOf(group.ID).FSM.All() {
 						defs := p.Definitions()
 						if last := defs[len(defs)-1]; last.ID != reply.Space || !bytes.Equal(last.Extra, create.Definition.Extra) {
@@ -166,7 +168,7 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 				return true
 			})
 		}
-		seen, _ := control.AtLevel(g.nodes["a"].control.State(), space.LevelFirst).SpaceByID(reply.Space)
+		seen, _ := control.AtLevel(g.nodes["a"].Cluster.State(), space.LevelFirst).SpaceByID(reply.Space)
 		if seen == nil || seen.Extra != nil {
 			t.Errorf("an early client sees %+v", seen)
 		}
@@ -176,10 +178,10 @@ func TestWhatALevelAllowsNeedsIt(t *testing.T) {
 // levels reports whether the control state and every partition of every member are at a level.
 func (g *rig) levels(want space.Level) bool {
 	for _, n := range g.nodes {
-		if n.control.State().Level != want {
+		if n.Cluster.State().Level != want {
 			return false
 		}
-		for _, group := range n.control.State().Groups {
+		for _, group := range n.Cluster.State().Groups {
 			h := n.replicaOf(group.ID)
 			if h == nil || h.FSM.Loading.Load() {
 				return false
@@ -266,11 +268,11 @@ func TestEarlierProgramsAfterAnUpgrade(t *testing.T) {
 		if said := strings.Count(log.String(), `msg="a member is kept out"`); said != 1 {
 			t.Errorf("b says %d times that c is kept out", said)
 		}
-		if n := g.nodes["c"]; n.control.State().Formed() {
+		if n := g.nodes["c"]; n.Cluster.State().Formed() {
 			t.Error("a member that does not know the level takes part")
 		}
-		var v upgradeView
-		if g.inspect("a", "upgrade", &v); v.Members[2].State != upgradeOlder {
+		var v membership.UpgradeView
+		if g.inspect("a", "upgrade", &v); v.Members[2].State != membership.UpgradeOlder {
 			t.Errorf("the others say %+v", v)
 		}
 		g.crash("c")
@@ -307,7 +309,7 @@ func TestColdStartGoesOnAtTheLevel(t *testing.T) {
 		g.cfg.first = false
 		g.start("a", "c")
 		time.Sleep(10 * time.Second)
-		if g.nodes["a"].control.State().Formed() {
+		if g.nodes["a"].Cluster.State().Formed() {
 			t.Error("a cluster is formed with a member that does not know its level")
 		}
 		g.crash("b")

@@ -40,7 +40,7 @@ func (n *localNode) readLoading(ctx context.Context, id GroupID, gets []Get) ([]
 	if leased || needsElements(gets, found) || n.missesRow(gets, found) || stands != (space.Position{History: src.History, Seq: src.Seq}) {
 		return nil, &NotLeaderError{Group: id}
 	}
-	if err := n.agree(ctx); err != nil {
+	if err := n.Agree(ctx); err != nil {
 		return nil, err
 	}
 	if _, now, ok := n.loading(id); !ok || now != attempt {
@@ -51,7 +51,7 @@ func (n *localNode) readLoading(ctx context.Context, id GroupID, gets []Get) ([]
 
 // loading returns a group that is bootstrapping, and the number of the attempt.
 func (n *localNode) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
-	g, ok = n.control.State().Group(id)
+	g, ok = n.Cluster.State().Group(id)
 	if !ok || g.Stage != Bootstrapping {
 		return nil, 0, false
 	}
@@ -62,7 +62,7 @@ func (n *localNode) loading(id GroupID) (g *Group, attempt uint64, ok bool) {
 // whether that means "not found".
 func (n *localNode) missesRow(gets []Get, found []Found) bool {
 	for i := range found {
-		if def, ok := n.control.State().SpaceByID(gets[i].Space); ok && def.Source.Number != 0 && found[i].Code != space.OK {
+		if def, ok := n.Cluster.State().SpaceByID(gets[i].Space); ok && def.Source.Number != 0 && found[i].Code != space.OK {
 			return true
 		}
 	}
@@ -83,13 +83,13 @@ func needsElements(gets []Get, found []Found) bool {
 // checkNothingUnfinished fails while a partition is loading if this member's store has transactions for it that
 // were unfinished at the stop. The stored entries lack their writes, which other partitions may show.
 func (n *localNode) checkNothingUnfinished(ctx context.Context, p space.PartitionID) error {
-	if table := n.control.State().Table; int(p) < len(table) {
-		if g, ok := n.control.State().Group(table[p]); ok && g.Stage == Serving {
+	if table := n.Cluster.State().Table; int(p) < len(table) {
+		if g, ok := n.Cluster.State().Group(table[p]); ok && g.Stage == Serving {
 			return nil
 		}
 	}
 	if n.storedAtStart.Load() == nil {
-		stored, err := n.stored(ctx)
+		stored, err := n.Stored(ctx)
 		if err != nil {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 // matchSorted answers a Match that has a Sort. If l is not nil and a result has expired by the leader's
 // clock, it commits the expiry as match does, once for each partition, and searches again.
 func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match) (Matched, error) {
-	state := h.n.control.State()
+	state := h.n.Cluster.State()
 	ticked := map[space.PartitionID]bool{}
 	for {
 		m, err := h.rank(ctx, q)

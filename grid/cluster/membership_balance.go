@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
@@ -45,7 +46,7 @@ type groupBalancer struct {
 }
 
 func (sp *groupBalancer) round(ctx context.Context) error {
-	n, s, now := sp.n, sp.n.control.State(), time.Now()
+	n, s, now := sp.n, sp.n.Cluster.State(), time.Now()
 	x, have := control.ScaleOf(s), len(s.Groups)
 	sp.noteWanted(s, now)
 	sp.noteSetback(x.GivenUp, now)
@@ -53,7 +54,7 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 	if sp.want < have {
 		delay = x.Pace().ShrinkAfter
 	}
-	missing := slices.ContainsFunc(keptMembers(s), func(id MemberID) bool { return !n.seemsAlive(id) })
+	missing := slices.ContainsFunc(membership.KeptMembers(s), func(id MemberID) bool { return !n.SeemsAlive(id) })
 	if missing || rebalanceBlocker(s) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
 		return nil
 	}
@@ -61,14 +62,14 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 	switch {
 	case sp.want > have:
 		if have == 1 && control.PrefersOneGroup(s) {
-			n.log.Warn("the group is split, because there are more members than copies; transactions across groups need two-phase commit",
+			n.Log.Warn("the group is split, because there are more members than copies; transactions across groups need two-phase commit",
 				"to_keep_one", scale.KeepOneGroup)
 		}
-		n.log.Info("a group is added", "group", have+1)
-		return n.decideOrFail(ctx, &control.AddGroup{Group: GroupID(have + 1)})
+		n.Log.Info("a group is added", "group", have+1)
+		return n.DecideOrFail(ctx, &control.AddGroup{Group: GroupID(have + 1)})
 	case sp.want < have && control.Try(s, retire).Code == OK:
-		n.log.Info("a group is retired", "group", have)
-		return n.decideOrFail(ctx, retire)
+		n.Log.Info("a group is retired", "group", have)
+		return n.DecideOrFail(ctx, retire)
 	case sp.want < have, x.Uneven, have > 1 && now.Sub(cmp.Or(sp.weighed, sp.steady)) >= weighEvery:
 		sp.weighed = now
 		return sp.spread(ctx, s)
@@ -97,7 +98,7 @@ func rebalanceBlocker(s *State) string {
 		return "moves are manual (spacegrid scale set --moves auto)"
 	case len(x.Away) > 0:
 		return fmt.Sprintf("member %s takes no copies", x.Away[0].Member)
-	case !allBegun(s):
+	case !membership.AllBegun(s):
 		return "a group has yet to begin"
 	case len(Desired(s)) > 0:
 		return "replicas move first"
@@ -126,7 +127,7 @@ func (sp *groupBalancer) spread(ctx context.Context, s *State) error {
 	n, x := sp.n, control.ScaleOf(s)
 	weights, whole := surveyCollector{n}.all(ctx, s).weights(s)
 	if !whole {
-		return errOpen
+		return errUnsettled
 	}
 	for p, at := range sp.moved {
 		weights[p].Stays = weights[p].Stays || time.Since(at) < restTime
@@ -137,19 +138,19 @@ func (sp *groupBalancer) spread(ctx context.Context, s *State) error {
 			sp.pays = time.Time{}
 		} else if sp.pays = cmp.Or(sp.pays, time.Now()); time.Since(sp.pays) >= unevenTime {
 			sp.pays = time.Time{}
-			return n.decideOrFail(ctx, &control.SetUneven{Uneven: true})
+			return n.DecideOrFail(ctx, &control.SetUneven{Uneven: true})
 		}
 		return nil
 	}
 	if len(moves)+len(x.Moves) == 0 {
-		return n.decideOrFail(ctx, &control.SetUneven{})
+		return n.DecideOrFail(ctx, &control.SetUneven{})
 	}
 	if x.GivenUp.ID != 0 { // a partition that cannot move must not block the others
 		rand.Shuffle(len(moves), func(i, j int) { moves[i], moves[j] = moves[j], moves[i] })
 	}
 	for _, m := range moves {
 		if c := (&MovePartition{Partition: m.Partition, To: m.To}); control.Try(s, c).Code == OK {
-			err := n.decideOrFail(ctx, c)
+			err := n.DecideOrFail(ctx, c)
 			if err == nil {
 				sp.moved[m.Partition] = time.Now()
 			}

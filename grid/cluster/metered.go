@@ -28,7 +28,7 @@ func opWord(code space.OpCode) string { return cmp.Or(opWords[code], "transactio
 
 // newMonitor returns the monitor of a member, which labels embedded calls as the member port does.
 func newMonitor(n *localNode) *overview.Monitor {
-	m := overview.New(inspector{n}, n.log)
+	m := overview.New(inspector{n}, n.Log)
 	m.Embedded.Requests, m.Embedded.OpLabel, m.Embedded.ResultLabel = &m.Requests, opWord, resultWord
 	return m
 }
@@ -68,7 +68,7 @@ func newMeteredService(n *localNode) *meteredService {
 // counts reports whether a request comes directly from a client. Below LevelManaged, members do not
 // mark their connections, so nothing is counted: forwarded requests would count twice.
 func (c *meteredService) counts(ctx context.Context) bool {
-	return !wire.Relayed(ctx) && c.n.control.State().Level >= space.LevelManaged
+	return !wire.Relayed(ctx) && c.n.Cluster.State().Level >= space.LevelManaged
 }
 
 // Submit counts each operation of each command.

@@ -119,7 +119,7 @@ func TestNewPartitionsServeOnceTheyAreStored(t *testing.T) {
 		}
 		n.stop(nil)
 		again := alone(t, NodeConfig{Store: store, Partitions: 4})
-		if again.control.State().Cluster != grid.Cluster {
+		if again.Cluster.State().Cluster != grid.Cluster {
 			t.Error("it is another cluster")
 		}
 	})

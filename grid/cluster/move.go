@@ -54,7 +54,7 @@ type partitionMover struct {
 func (m *partitionMover) run() {
 	h := m.h
 	for wait := moveAgain; h.Ctx.Err() == nil; {
-		states, roles := h.n.states.Changed(), h.n.roles.Changed()
+		states, roles := h.n.States.Changed(), h.n.Roles.Changed()
 		if h.FSM.Frozen() != nil {
 			h.hub.replaced() // its subscribers leave once the table names the target
 		}
@@ -144,7 +144,7 @@ func (h *groupReplica) current(id space.PartitionID) *group.Hosted {
 	if p := h.FSM.Partition(id); p != nil {
 		return p
 	}
-	if table := h.n.control.State().Table; int(id) < len(table) && table[id] == h.ID {
+	if table := h.n.Cluster.State().Table; int(id) < len(table) && table[id] == h.ID {
 		return h.FSM.PartitionOrFrozen(id)
 	}
 	return nil

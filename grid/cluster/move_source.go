@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -41,7 +42,7 @@ const (
 func (m *partitionMover) send(l *leadership) error {
 	h := m.h
 	frozen := h.FSM.Frozen()
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	if frozen != nil && control.MoveIsOver(s, frozen.Move) {
 		h.Log.Info("a frozen partition serves again", "partition", frozen.ID())
 		return m.resume(l, group.StepThaw, frozen)
@@ -65,7 +66,7 @@ func (m *partitionMover) send(l *leadership) error {
 		return nil
 	case err != nil:
 		h.Log.Warn("the move of a partition is given up", "partition", mv.Partition, "to", mv.To, "err", err)
-		return h.n.decideOrFail(h.Ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
+		return h.n.DecideOrFail(h.Ctx, &control.AbortMove{ID: mv.ID, Reason: err.Error()})
 	}
 	return d.decide(frozen.Seq)
 }
@@ -140,7 +141,7 @@ func (d *outgoingMove) look(fn func(*group.Hosted)) error {
 
 // prepare checks that the members of both groups are ready for the move.
 func (d *outgoingMove) prepare() error {
-	h, s := d.h, d.h.n.control.State()
+	h, s := d.h, d.h.n.Cluster.State()
 	var st space.Status
 	spilled := false
 	if err := d.look(func(p *group.Hosted) { st, spilled = p.Status(), p.Spilled() }); err != nil {
@@ -160,7 +161,7 @@ func (d *outgoingMove) prepare() error {
 			need.Bytes, need.Store = st.Bytes+st.LogBytes, h.n.cfg.Store != nil
 		}
 		for _, r := range g.Replicas {
-			lack, err := askMember[string](h.Ctx, h.n, r.Member, rpc.CallRoom, need)
+			lack, err := membership.Ask[string](h.Ctx, h.n.Member, r.Member, rpc.CallRoom, need)
 			if err != nil {
 				return fmt.Errorf("member %s does not answer: %w", r.Member, rpc.WithoutDoubt(err))
 			}
@@ -298,11 +299,11 @@ func (d *outgoingMove) decide(seq space.Seq) error {
 	ctx, cancel := context.WithTimeout(d.h.Ctx, targetTime)
 	defer cancel()
 	c := &control.DecideMove{ID: d.mv.ID, Seq: seq}
-	if reply, err := d.h.n.decideOnce(ctx, EncodeCommand(c)); err != nil || reply.Code != OK {
+	if reply, err := d.h.n.DecideOnce(ctx, EncodeCommand(c)); err != nil || reply.Code != OK {
 		return cmp.Or(err, reply.Err())
 	}
 	d.did(scale.StepDecide)
-	return d.h.n.decideOrFail(ctx, c)
+	return d.h.n.DecideOrFail(ctx, c)
 }
 
 // finish drops the partition once it is safe in the target, and ends the move.
@@ -320,7 +321,7 @@ func (d *outgoingMove) finish() error {
 		return err
 	}
 	d.did(scale.StepDrop)
-	return h.n.decideOrFail(h.Ctx, &control.FinishMove{ID: d.mv.ID})
+	return h.n.DecideOrFail(h.Ctx, &control.FinishMove{ID: d.mv.ID})
 }
 
 // ask sends a request to the target's leader, and retries until it is answered or patience runs
@@ -332,7 +333,7 @@ func (d *outgoingMove) ask(patience time.Duration, q *arrivalRequest) (a arrival
 	q.group, q.move = d.mv.To, d.mv.ID
 	body := q.encode()
 	for tried, wait := 0, backoff.Min; ; tried, wait = tried+1, backoff.Next(wait) {
-		s := h.n.control.State()
+		s := h.n.Cluster.State()
 		if control.MoveIsOver(s, d.mv.ID) || h.serving() != d.l {
 			return a, errors.New("it has ended meanwhile")
 		}
@@ -341,7 +342,7 @@ func (d *outgoingMove) ask(patience time.Duration, q *arrivalRequest) (a arrival
 			d.m.target, d.m.targetOf = rs[tried%len(rs)].Member, d.mv.To
 		}
 		var b []byte
-		if b, err = callMember(ctx, h.n, d.m.target, rpc.CallArrival, body); err == nil {
+		if b, err = membership.Call(ctx, h.n.Member, d.m.target, rpc.CallArrival, body); err == nil {
 			err = json.Unmarshal(b, &a)
 			return a, err
 		}

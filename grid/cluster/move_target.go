@@ -58,10 +58,10 @@ func decodeArrival(b []byte) (q *arrivalRequest, err error) {
 // answer handles a request from the source, on that request's goroutine.
 func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRequest) (a arrivalResponse, err error) {
 	h := m.h
-	if err := h.n.reach(ctx, q.move); err != nil {
+	if err := h.n.Reach(ctx, q.move); err != nil {
 		return a, err
 	}
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	mv, ok := control.ScaleOf(s).MoveOf(h.ID)
 	if !ok || mv.ID != q.move || mv.To != h.ID || !h.Approved() {
 		return a, errStep
@@ -87,7 +87,7 @@ func (m *partitionMover) answer(ctx context.Context, l *leadership, q *arrivalRe
 func (m *partitionMover) take(ctx context.Context, l *leadership, q *arrivalRequest) error {
 	h := m.h
 	// The table may list voters that raft has not promoted yet.
-	if g, ok := h.n.control.State().Group(h.ID); q.step.Offset == 0 && ok && !h.votersPromoted(g) {
+	if g, ok := h.n.Cluster.State().Group(h.ID); q.step.Offset == 0 && ok && !h.votersPromoted(g) {
 		return fmt.Errorf("%w: %w", ErrUnavailable, errRaising)
 	}
 	h.n.copyThrottle.admit(ctx, len(q.step.Data), q.paced)
@@ -125,7 +125,7 @@ func (m *partitionMover) lacks(ctx context.Context, s *State, mv control.Partiti
 func (m *partitionMover) receive(l *leadership) error {
 	h := m.h
 	staged, p := h.FSM.Staged(), h.FSM.Sealed()
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	mv, _ := control.ScaleOf(s).MoveOf(h.ID)
 	switch {
 	case staged != 0 && control.MoveIsOver(s, staged):

@@ -1,29 +1,24 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
-	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 // Invoker runs the handlers of the processing units that this process hosts.
@@ -44,146 +39,27 @@ type View interface {
 	Get(id space.ID, key []byte) (space.Entry, space.Code)
 }
 
-// NodeConfig configures a member: its identity, its storage and how it finds other members. The
-// zero value is a single-member grid in memory.
-type NodeConfig struct {
-	// Name is the member's name. It must be unique in the cluster and stay the same across
-	// restarts. If empty, the name stored in Dir is used, or a random one is generated.
-	Name MemberID
-	// Dir is the directory for the member's logs and identity. It must not be shared. If empty, all
-	// state is in memory, and a restarted member joins as a new one and copies its state from the
-	// others.
-	Dir string
-	// Durability applies to the groups, and is taken from the member that forms the cluster. The
-	// default is Disk if Dir is set, and Memory otherwise.
-	Durability Durability
-
-	// Listen is the host:port for other members and remote clients. Port 0 picks a free port. If
-	// empty, there is no listener and no gossip, and the grid has a single member.
-	Listen string
-	// Advertise is the address given to other members and clients. The default is the listener's.
-	Advertise string
-	// GossipAddr, GossipAdvertise, GossipKey, Seeds and ClusterName configure gossip; see
-	// GossipConfig.
-	GossipAddr      string
-	GossipAdvertise string
-	GossipKey       []byte
-	Seeds           []string
-	ClusterName     string
-	// Source is the local address for outgoing connections, including gossip. If empty, the system
-	// chooses it for connections to members, and gossip uses its listening address.
-	Source string
-	// Zone names the member's failure domain.
-	Zone string
-	// RESP and HTTP are the addresses of the member's Redis and HTTP ports, which other members
-	// pass on to their clients.
-	RESP, HTTP string
-	// Version is the program's version, shown in member listings.
-	Version string
-
-	// Expect is the number of members needed to form a new cluster when there is none to join. With
-	// 0 or 1, this member can form one alone.
-	Expect int
-	// Partitions, Copies and Groups apply to a cluster that this member forms; see Form.
-	Partitions, Copies, Groups int
-	// Together sets that field in the definition of DefaultSpace, if this member forms a new cluster.
-	Together bool
-	// AcceptLoss lets a cold start proceed without the stores of unreachable members, losing any
-	// data that only they held. Partitions that no store has start empty.
-	AcceptLoss bool
-
-	// MaxMemory is the memory limit of the whole process, in bytes; 0 is none. Near it, writes that add data to this
-	// member's partitions are refused. It also lowers the defaults of RetentionBytes, BacklogBytes and the buffers of
-	// Logs, as a small disk does.
-	MaxMemory int64
-	// NeededMemory returns the bytes that count against MaxMemory, for simulations. It must not block. The default
-	// measures the process.
-	NeededMemory func() int64
-
-	// Retention is how long changes stay in the changelog, and RetentionBytes limits their size on
-	// this member. Changes that a required sink has not committed are kept regardless. Zero means
-	// DefaultRetention and DefaultRetentionBytes.
-	Retention      time.Duration
-	RetentionBytes int64
-
-	// VerifyEvery is the period in which leaders compare the replicas of all their partitions once.
-	// Zero means DefaultVerifyEvery. If negative, replicas are only compared on request.
-	VerifyEvery time.Duration
-	// BacklogBytes limits the bytes of changes that this member keeps in memory for lagging
-	// required sinks. At the limit, commands that would add changes wait for up to HoldBackWait and
-	// then fail with a *HeldBackError (backpressure). Zero means DefaultBacklogBytes and
-	// DefaultHoldBackWait. With a negative wait they fail immediately.
-	BacklogBytes int64
-	HoldBackWait time.Duration
-	// SpillBytes limits the bytes of that backlog that may spill to Dir. The rest stays in memory.
-	// Zero means spill.DefaultBytes, as long as a tenth of the disk is free. A negative value
-	// disables spilling.
-	SpillBytes int64
-
-	// Store persists the partitions for a cold start. It may be nil.
-	Store Store
-	// Sinks feeds external sinks from the partitions that this member leads. If nil, that is left
-	// to the other members.
-	Sinks Sinks
-	// Handlers runs calls to processing units. It may be nil.
-	Handlers Invoker
-
-	// Timing sets the raft timeouts of every group.
-	Timing replica.Timing
-	// Wall is the wall clock for all decisions that depend on the time of day. It may be wrong and
-	// may jump. The default is time.Now.
-	Wall func() time.Time
-	// Logger receives messages for operators. If nil, they are discarded.
-	Logger *slog.Logger
-	// SnapshotLogBytes is how many bytes of log a group applies between snapshots. Half the size of
-	// a snapshot is used instead if that is larger. The default is replica.DefaultSnapshotLogBytes.
-	SnapshotLogBytes int64
-	// Logs and Snapshots configure log and snapshot storage in Dir. Their own Dir fields are
-	// ignored.
-	Logs      replica.LogStorageConfig
-	Snapshots replica.SnapshotStoreConfig
-	// Security makes the member part of a secured grid. If nil, the grid is open to any client that
-	// can reach a port.
-	Security *Security
-
-	// Network replaces TCP and UDP, for simulations.
-	Network Network
-
-	first        bool          // makes the member support only space.LevelFirst, for tests
-	snapshotLate time.Duration // added to snapshotAfter, for tests
-}
-
-// Network replaces the network through which a member reaches the others.
-type Network struct {
-	Listen func(addr string) (net.Listener, error)
-	Dial   wire.Dialer
-	Gossip *MemTransport
-}
-
 // localNode is the state behind a [Node], where its exported methods are documented.
 //
 // Its background goroutines form or join a cluster, open and close replicas to match the placement
 // table, and sweep the store. While the member leads the control group, they also reconcile the
 // cluster's membership and groups. Each replica has further goroutines of its own.
 type localNode struct {
-	// Each part owns its state, and none holds the node. newNode connects them.
-	nodeEnv
-	memberStorage
-	memberIdentity
-	peerServer
-	controlPlane
+	*membership.Member
 	changeBacklog
 
-	transport *replica.Transport
-	router    *Router
-	views     *view.Set
-	cuts      *snapshotServer
-	dispatch  memberDispatch
-	bus       *pubsub.Bus
+	cfg   NodeConfig // with its defaults
+	ext   extensions
+	sizes budget.Sizes
+
+	router   *Router
+	views    *view.Set
+	cuts     *snapshotServer
+	dispatch memberDispatch
+	bus      *pubsub.Bus
 
 	diskProbes atomic.Int32 // of peers, in progress
 
-	roles    wake.Notifier // signals that this member gained or lost the leadership of a group
 	security memberSecurity
 	clocks   partitionClocks
 
@@ -217,35 +93,6 @@ type localNode struct {
 
 func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 	n := newNode(cfg)
-	n.feeds.init(cfg.Store, cfg.Sinks)
-	n.order.init(n)
-	n.evictor.init(n)
-	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
-	pace.Hurry(n.copyThrottle.urgent)
-	if n.log == nil {
-		n.log = slog.New(slog.DiscardHandler)
-	}
-	if n.cfg.Durability == 0 {
-		n.cfg.Durability = Memory
-		if cfg.Dir != "" {
-			n.cfg.Durability = Disk
-		}
-	}
-	if n.cfg.Wall == nil {
-		n.cfg.Wall = time.Now
-	}
-	n.cfg.Retention = cmp.Or(n.cfg.Retention, DefaultRetention)
-	n.cfg.VerifyEvery = cmp.Or(n.cfg.VerifyEvery, DefaultVerifyEvery)
-	n.applySizes()
-	n.monitor = newMonitor(n)
-	if cfg.MaxMemory > 0 {
-		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
-	}
-	if n.cfg.Logs.OnSync == nil {
-		n.cfg.Logs.OnSync = n.monitor.Syncs.Observe
-	}
-	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
 	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
@@ -254,23 +101,27 @@ func openNode(ctx context.Context, cfg NodeConfig) (*localNode, error) {
 
 // newNode connects the parts of a Node. It opens nothing.
 func newNode(cfg NodeConfig) *localNode {
-	n := &localNode{holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
-	n.nodeEnv = nodeEnv{cfg: cfg, log: cfg.Logger, shutdown: n.Close}
-	env := &n.nodeEnv
-	n.memberStorage = memberStorage{nodeEnv: env}
-	n.memberIdentity = memberIdentity{nodeEnv: env, disk: &n.memberStorage}
-	n.controlPlane = controlPlane{
-		nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, network: &n.peerServer, roleChanged: &n.roles, control: NewControl(),
-	}
-	n.peerServer = peerServer{nodeEnv: env, identity: &n.memberIdentity, disk: &n.memberStorage, state: n.control.State}
+	n := &localNode{cfg: cfg, ext: extensionsOf(&cfg), holding: make(chan struct{}, 1), closing: make(chan struct{}, 1)}
+	n.sizes = n.cfg.fillDefaults()
+	ctx, cancel := context.WithCancel(context.Background())
+	n.Member, n.cancel = membership.New(ctx, n.memberConfig()), cancel
 	n.changeBacklog = changeBacklog{
-		nodeEnv: env, state: n.control.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs, spillDue: make(chan struct{}, 1),
-		memoryLevel: func() budget.Level { return n.monitor.Limits.Read().Memory },
+		member: n.Member, cfg: &n.cfg, state: n.Cluster.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs,
+		spillDue: make(chan struct{}, 1), memoryLevel: func() budget.Level { return n.monitor.Limits.Read().Memory },
 	}
-	n.security = memberSecurity{nodeEnv: env, identity: &n.memberIdentity, network: &n.peerServer, users: userRegistry{
-		identity: &n.memberIdentity, network: &n.peerServer, plane: &n.controlPlane,
-		replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },
+	n.security = memberSecurity{member: n.Member, cfg: &n.cfg, users: userRegistry{
+		member: n.Member, replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },
 	}}
+	n.feeds.init(cfg.Store, cfg.Sinks)
+	n.order.init(n)
+	n.evictor.init(n)
+	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
+	pace.Hurry(n.copyThrottle.urgent)
+	n.monitor = newMonitor(n)
+	if cfg.MaxMemory > 0 {
+		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
+	}
+	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
 	return n
 }
 
@@ -281,8 +132,8 @@ func (n *localNode) open(ctx context.Context) error {
 		return errors.New("cluster: durability disk needs a data directory (set Dir, or choose memory)")
 	}
 	n.clocks.slot = make(chan struct{}, 1)
-	listen := func() error { return n.listen(ctx, n.security.securePort) }
-	for _, step := range []func() error{n.openStorage, n.openSpill, n.identify, listen, n.openGossip, n.outlive, n.openTransport, n.openControl} {
+	connect := func() error { return n.Connect(ctx, n.security.securePort) }
+	for _, step := range []func() error{n.OpenStorage, n.openSpill, connect, n.openRaft} {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -290,7 +141,7 @@ func (n *localNode) open(ctx context.Context) error {
 			return err
 		}
 	}
-	n.router = NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: &n.front, Peek: n.peek, Dial: n.dialMember})
+	n.router = NewRouter(RouterConfig{Topology: n.Topology(), Self: n.ID, Local: &n.front, Peek: n.peek, Dial: n.DialMember})
 	router.ReadFromReplicas(n.router, n.readReplicas)
 	router.SpeculateOnReplicas(n.router, n.readSpeculative, commitNotices{n})
 	n.front = router.Forwarder{Service: n, Router: n.router, HasCopy: n.hasCopy}
@@ -306,9 +157,8 @@ func (n *localNode) open(ctx context.Context) error {
 	n.connectors.start(n)
 	n.startPressureMonitor()
 	n.serve()
-	n.wg.Go(newBootstrapper(&n.controlPlane).run)
+	n.Run(&n.wg)
 	n.wg.Go((&replicaReconciler{n: n}).run)
-	n.wg.Go(newControlReconciler(&n.controlPlane, n.seemsAlive).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
 	n.wg.Go(n.evictor.run)
@@ -316,12 +166,11 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
-	n.wg.Go(n.followPeers)
 	n.wg.Go(n.watchSeal)
-	if deploying(&n.cfg) {
+	if n.ext.deploying() {
 		n.wg.Go(n.announceDeployed)
 	}
-	if n.storage != nil {
+	if n.Logs != nil {
 		n.wg.Go((&diskWatcher{n: n}).run)
 	}
 	if n.spill != nil {
@@ -330,16 +179,14 @@ func (n *localNode) open(ctx context.Context) error {
 	return nil
 }
 
-func (n *localNode) Name() MemberID { return n.name }
+func (n *localNode) Name() MemberID { return n.ID }
 
 func (n *localNode) Addr() string {
 	if n.cfg.Listen == "" {
 		return ""
 	}
-	return n.addr
+	return n.Advertised
 }
-
-func (n *localNode) GossipAddr() string { return n.gossipAddr() }
 
 func (n *localNode) Router() *Router { return n.router }
 
@@ -347,8 +194,8 @@ func (n *localNode) Ready(ctx context.Context) error {
 	if err := n.router.Ready(ctx); err != nil {
 		return err
 	}
-	for _, g := range n.control.State().Groups {
-		for slices.Contains(n.control.State().Table, g.ID) {
+	for _, g := range n.Cluster.State().Groups {
+		for slices.Contains(n.Cluster.State().Table, g.ID) {
 			_, err := router.Ask(ctx, n.router, g.ID, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) { return s.Hello(ctx, g.ID) })
 			if err == nil {
 				break
@@ -394,7 +241,7 @@ func (n *localNode) Close() error {
 	defer func() { <-n.closing }()
 	n.closed.Do(func() {
 		var unsynced error
-		if n.router != nil && n.ctx.Err() == nil {
+		if n.router != nil && n.Ctx.Err() == nil {
 			n.connectors.stop()
 			unsynced = n.views.Close()
 			n.handOver()
@@ -410,10 +257,10 @@ func (n *localNode) Close() error {
 // feedStoreInTime waits up to flushTime for the store to catch up after a cold start. On a timeout,
 // the changes that the store lacks remain in the logs.
 func (n *localNode) feedStoreInTime() {
-	ctx, cancel := context.WithTimeout(n.ctx, flushTime)
+	ctx, cancel := context.WithTimeout(n.Ctx, flushTime)
 	defer cancel()
 	if err := n.Settle(ctx); err != nil {
-		n.log.Warn("the store lacks what was written since the cold start; the logs have it", "err", err)
+		n.Log.Warn("the store lacks what was written since the cold start; the logs have it", "err", err)
 	}
 }
 
@@ -462,14 +309,14 @@ func (n *localNode) leave(ended []*groupReplica) error {
 
 // handOver transfers this member's leaderships to other members where possible, and leaves gossip.
 func (n *localNode) handOver() {
-	if n.gossip != nil {
+	if n.Gossip != nil {
 		// Advertise draining, so that other members do not transfer the leaderships back.
-		n.draining.Store(true)
-		if err := n.announce(); err != nil {
-			n.log.Debug("others do not hear that this member goes", "err", err)
+		n.Draining.Store(true)
+		if err := n.Announce(); err != nil {
+			n.Log.Debug("others do not hear that this member goes", "err", err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, handOverTime)
+	ctx, cancel := context.WithTimeout(n.Ctx, handOverTime)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range n.groups {
@@ -477,13 +324,13 @@ func (n *localNode) handOver() {
 			wg.Go(func() { h.HandOver(ctx) })
 		}
 	}
-	if _, leads := n.cgroup.Leading(); leads {
-		wg.Go(func() { n.handOverControl(ctx) })
+	if _, leads := n.ControlRaft.Leading(); leads {
+		wg.Go(func() { n.HandOverControl(ctx) })
 	}
 	wg.Wait()
-	if n.gossip != nil {
-		if err := n.gossip.Leave(leaveTime); err != nil {
-			n.log.Debug("leaving was not heard by all", "err", err)
+	if n.Gossip != nil {
+		if err := n.Gossip.Leave(leaveTime); err != nil {
+			n.Log.Debug("leaving was not heard by all", "err", err)
 		}
 	}
 }
@@ -500,8 +347,8 @@ func (n *localNode) stop(leave func([]*groupReplica) error) error {
 		n.bus.Close()
 		n.views.Stop()
 	}
-	if n.gossip != nil {
-		note(n.gossip.Close())
+	if n.Gossip != nil {
+		note(n.Gossip.Close())
 	}
 	n.holding <- struct{}{}
 	var ended []*groupReplica
@@ -521,28 +368,28 @@ func (n *localNode) stop(leave func([]*groupReplica) error) error {
 	for _, h := range ended {
 		h.detach()
 	}
-	if n.cgroup != nil {
-		note(n.cgroup.Close())
+	if n.ControlRaft != nil {
+		note(n.ControlRaft.Close())
 	}
 	n.wg.Wait()
 	if n.router != nil {
 		note(n.router.Close())
 	}
-	note(n.links.Close())
-	if n.transport != nil {
-		note(n.transport.Close())
+	note(n.Links.Close())
+	if n.Transport != nil {
+		note(n.Transport.Close())
 	}
 	if n.security.admin != nil {
 		note(n.security.admin.Close())
 	}
-	if n.mux != nil {
-		note(n.mux.Close())
+	if n.Mux != nil {
+		note(n.Mux.Close())
 	}
 	if n.spill != nil {
 		note(n.spill.Close())
 	}
-	if n.storage != nil {
-		note(n.storage.Close())
+	if n.Logs != nil {
+		note(n.Logs.Close())
 	}
 	return failed
 }

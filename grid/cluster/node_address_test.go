@@ -67,8 +67,8 @@ func TestMembersSwapAddresses(t *testing.T) {
 		g.kill("c")
 		g.startAt("c", "b", false)
 		time.Sleep(time.Second) // a now has links for b that lead to c
-		if answer, err := a.probe(t.Context(), "b", probeRequest{}); err == nil {
-			t.Errorf("a request for b was answered by %s", answer.Member.ID)
+		if answer, _, err := a.IdentityOf(t.Context(), "b"); err == nil {
+			t.Errorf("a request for b was answered by %s", answer.ID)
 		}
 		if _, err := a.Router().Member(t.Context(), "b"); err == nil {
 			t.Error("the router takes c for b")
@@ -97,7 +97,7 @@ func TestMembersDoNotDependOnDNS(t *testing.T) {
 			g.startAt(name, "new-"+name, true)
 			g.readyWithin(5 * time.Second)
 		}
-		if m, _ := g.nodes["a"].control.State().Member("c"); m.Peer != "c.stale:1" {
+		if m, _ := g.nodes["a"].Cluster.State().Member("c"); m.Peer != "c.stale:1" {
 			t.Errorf("clients are told %s instead of the advertised name", m.Peer)
 		}
 	})

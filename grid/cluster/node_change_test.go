@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -64,14 +65,14 @@ func TestMembersJoinAndLeave(t *testing.T) {
 		defer c.close()
 		g.start("d")
 		g.eventually("the new member is admitted", func() bool {
-			_, ok := g.nodes["a"].control.State().Member("d")
+			_, ok := g.nodes["a"].Cluster.State().Member("d")
 			return ok
 		})
 		if _, err := r.Control(t.Context(), &DrainMember{Member: "b", Drain: true}); err != nil {
 			t.Fatal(err)
 		}
 		g.eventually("the drained member holds nothing", func() bool {
-			s := g.nodes["a"].control.State()
+			s := g.nodes["a"].Cluster.State()
 			for i := range s.Groups {
 				if _, holds := s.Groups[i].Replica("b"); holds {
 					return false
@@ -145,14 +146,14 @@ func TestARolledBackDiskIsRefused(t *testing.T) {
 			g.ready()
 			g.eventually("the cluster is whole", g.whole)
 			g.eventually("the start is counted", func() bool {
-				m, _ := g.nodes["a"].control.State().Member("c")
-				return m.Boot == g.nodes["c"].boot
+				m, _ := g.nodes["a"].Cluster.State().Member("c")
+				return m.Boot == g.nodes["c"].Boot
 			})
 			g.crash("c")
 		}
 		g.disks["c"] = old
 		g.start("c")
-		g.eventually("the member has stopped", func() bool { return g.nodes["c"].ctx.Err() != nil })
+		g.eventually("the member has stopped", func() bool { return g.nodes["c"].Ctx.Err() != nil })
 		if err := g.nodes["c"].outlived(); !errors.Is(err, ErrOutlived) {
 			t.Error(err)
 		}
@@ -213,14 +214,14 @@ func TestALostMemberIsReplaced(t *testing.T) {
 		r := g.nodes["a"].Router()
 		id := defaultSpace(t, r)
 		write(t, r, id, "k", "v")
-		lost := g.nodes["c"].incarnation
+		lost := g.nodes["c"].Incarnation
 		g.crash("c")
 		g.start("d")
 		if _, err := r.Control(t.Context(), &DeclareLost{Member: "c", Incarnation: lost}); err != nil {
 			t.Fatal(err)
 		}
 		g.eventually("the lost member is replaced", func() bool {
-			s := g.nodes["a"].control.State()
+			s := g.nodes["a"].Cluster.State()
 			for i := range s.Groups {
 				_, old := s.Groups[i].Replica("c")
 				fresh, ok := s.Groups[i].Replica("d")
@@ -248,15 +249,15 @@ func TestAGroupBeginsThoughItsFirstMemberDies(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := newRig(t, 3, NodeConfig{Dir: "data"})
 				g.start("a", "b", "c")
-				g.eventually("the cluster is formed", func() bool { return g.nodes["a"].control.State().Formed() })
+				g.eventually("the cluster is formed", func() bool { return g.nodes["a"].Cluster.State().Formed() })
 				g.eventually("others vote and the groups are told to begin", func() bool {
-					s := g.nodes["a"].control.State()
+					s := g.nodes["a"].Cluster.State()
 					unborn := func(g Group) bool { return g.Stage == Unborn }
 					return len(s.Voters()) == 3 && !slices.ContainsFunc(s.Groups, unborn)
 				})
 				time.Sleep(after)
 				g.crash("c")
-				time.Sleep(3 * bootstrapTime)
+				time.Sleep(3 * membership.BootstrapTime)
 				g.ready()
 				r := g.nodes["a"].Router()
 				id := defaultSpace(t, r)

@@ -68,8 +68,8 @@ func (c *partitionClocks) reading(p space.PartitionID) (clockReading, bool) {
 
 // loadZeros loads the zero points from the store. It runs before any replica is opened.
 func (n *localNode) loadZeros() {
-	store, ok := n.cfg.Store.(clockStore)
-	if !ok {
+	store := n.ext.clocks
+	if store == nil {
 		return
 	}
 	b, err := store.Clocks()
@@ -77,7 +77,7 @@ func (n *localNode) loadZeros() {
 		n.clocks.stored, err = decodeZeros(b)
 	}
 	if err != nil {
-		n.log.Warn("after a cold start leases would go on where they stood", "err", err)
+		n.Log.Warn("after a cold start leases would go on where they stood", "err", err)
 	}
 	n.clocks.written = n.clocks.stored
 }
@@ -104,7 +104,7 @@ func (n *localNode) watchClocks() {
 		at    time.Time
 	}
 	last := map[GroupID]asked{}
-	for backoff.Pause(n.ctx, wake.OnBeat(clocksEvery)) {
+	for backoff.Pause(n.Ctx, wake.OnBeat(clocksEvery)) {
 		var all []*groupReplica
 		for g := range n.groups {
 			if h := n.replicaOf(GroupID(g)); h != nil {
@@ -128,10 +128,10 @@ func (n *localNode) watchClocks() {
 
 // readClocks asks a group's leader for its clocks, and reports whether it answered.
 func (n *localNode) readClocks(g GroupID) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, clocksEvery)
+	ctx, cancel := context.WithTimeout(n.Ctx, clocksEvery)
 	defer cancel()
 	greetings, err := router.Ask(ctx, n.router, g, Linearizable, func(ctx context.Context, s Service) ([]Greeting, error) {
-		return s.Hello(ctx, router.Own(n.control.State(), g))
+		return s.Hello(ctx, router.Own(n.Cluster.State(), g))
 	})
 	if err != nil {
 		return false
@@ -146,7 +146,7 @@ func (n *localNode) readClocks(g GroupID) bool {
 // answerClocks handles the request that borrowReadings sends.
 func (n *localNode) answerClocks() []byte {
 	var list []Greeting
-	for p := range n.control.State().Table {
+	for p := range n.Cluster.State().Table {
 		if r, ok := n.clocks.reading(space.PartitionID(p)); ok {
 			list = append(list, Greeting{Partition: space.PartitionID(p), History: r.history, Clock: r.clock.Add(time.Since(r.at))})
 		}
@@ -163,7 +163,7 @@ func (n *localNode) answerClocks() []byte {
 // borrowReadings fills in missing readings from the first other replica of the group that has any.
 // It blocks for at most clocksEvery.
 func (n *localNode) borrowReadings(ctx context.Context, id GroupID) {
-	s := n.control.State()
+	s := n.Cluster.State()
 	g, ok := s.Group(id)
 	if !ok {
 		return
@@ -172,11 +172,11 @@ func (n *localNode) borrowReadings(ctx context.Context, id GroupID) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, other := range g.Replicas {
-		if other.Member == n.name {
+		if other.Member == n.ID {
 			continue
 		}
 		wg.Go(func() {
-			b, err := n.call(ctx, other.Member, rpc.CallClocks, nil)
+			b, err := n.Call(ctx, other.Member, rpc.CallClocks, nil)
 			now, d := time.Now(), &codec.Decoder{B: b}
 			list := codec.List(d, len(s.Table), func(d *codec.Decoder) (x Greeting) {
 				x.Partition = space.PartitionID(d.Uint(uint64(len(s.Table) - 1)))
@@ -201,8 +201,8 @@ func (n *localNode) borrowReadings(ctx context.Context, id GroupID) {
 // persistZeros writes the replicas' zero points to the store if any has changed. After a failure,
 // the next call retries.
 func (n *localNode) persistZeros(all []*groupReplica) {
-	store, ok := n.cfg.Store.(clockStore)
-	if !ok {
+	store := n.ext.clocks
+	if store == nil {
 		return
 	}
 	n.clocks.slot <- struct{}{}
@@ -225,7 +225,7 @@ func (n *localNode) persistZeros(all []*groupReplica) {
 		err = store.KeepClocks(b)
 	}
 	if err != nil {
-		n.log.Debug("the clocks are not written down yet", "err", err)
+		n.Log.Debug("the clocks are not written down yet", "err", err)
 		return
 	}
 	n.clocks.written = zeros

@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"testing"
@@ -134,7 +136,7 @@ func (g *rig) restartWith(name string, disk *vfs.MemFS) {
 
 func (g *rig) ready() {
 	g.t.Helper()
-	for _, name := range sortedKeys(g.nodes) {
+	for _, name := range sortedNames(g.nodes) {
 		ctx, cancel := context.WithTimeout(g.t.Context(), time.Minute)
 		if err := g.nodes[name].Ready(ctx); err != nil {
 			g.describe()
@@ -146,10 +148,10 @@ func (g *rig) ready() {
 
 // describe logs the state of the members.
 func (g *rig) describe() {
-	for _, name := range sortedKeys(g.nodes) {
+	for _, name := range sortedNames(g.nodes) {
 		b, err := g.nodes[name].Inspect(context.Background(), "status")
 		g.t.Logf("%s: %s %v", name, b, err)
-		for _, gr := range g.nodes[name].control.State().Groups {
+		for _, gr := range g.nodes[name].Cluster.State().Groups {
 			if h := g.nodes[name].replicaOf(gr.ID); h != nil {
 				g.t.Logf("  group %d: %v, table %v, members %v", gr.ID, gr.Stage, gr.Replicas, h.Raft.Status().Members)
 			}
@@ -180,8 +182,8 @@ func (g *rig) whole() bool {
 	var leaders int
 	var groups int
 	for _, n := range g.nodes {
-		s := n.control.State()
-		if want := DesiredVoters(s); len(want) != len(s.Voters()) || len(n.cgroup.Status().Members) != len(s.Members) {
+		s := n.Cluster.State()
+		if want := DesiredVoters(s); len(want) != len(s.Voters()) || len(n.ControlRaft.Status().Members) != len(s.Members) {
 			return false
 		}
 		groups = len(s.Groups)
@@ -199,7 +201,7 @@ func (g *rig) whole() bool {
 					return false
 				}
 			}
-			if p, _ := s.Groups[i].Preferred(); p.Member == n.name {
+			if p, _ := s.Groups[i].Preferred(); p.Member == n.ID {
 				leaders++
 			}
 		}
@@ -267,7 +269,7 @@ func TestMembersFormACluster(t *testing.T) {
 				g.agree()
 				var clusters []ClusterID
 				for _, n := range g.nodes {
-					clusters = append(clusters, n.control.State().Cluster)
+					clusters = append(clusters, n.Cluster.State().Cluster)
 				}
 				if len(slices.Compact(clusters)) != 1 {
 					t.Errorf("there are several clusters: %v", clusters)
@@ -276,3 +278,5 @@ func TestMembersFormACluster(t *testing.T) {
 		})
 	}
 }
+
+func sortedNames[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

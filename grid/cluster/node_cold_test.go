@@ -403,7 +403,7 @@ func TestColdStartFromStores(t *testing.T) {
 		time.Sleep(time.Second)
 		g.start("a", "c")
 		time.Sleep(10 * time.Second)
-		if g.nodes["a"].control.State().Formed() {
+		if g.nodes["a"].Cluster.State().Formed() {
 			t.Fatal("the cluster was formed without the member that has the newest store")
 		}
 		g.start("b")
@@ -502,7 +502,7 @@ func TestTrimWaitsForStores(t *testing.T) {
 				t.Fatal(err)
 			}
 			if st.Floor != held || st.Watermarks[0].Seq != held {
-				t.Errorf("%s: floor %d, watermark %d, want %d", n.name, st.Floor, st.Watermarks[0].Seq, held)
+				t.Errorf("%s: floor %d, watermark %d, want %d", n.ID, st.Floor, st.Watermarks[0].Seq, held)
 			}
 		}
 	})
@@ -531,7 +531,7 @@ func TestColdStartGoesOnWithoutALostMember(t *testing.T) {
 		if v, err := tryRead(g.nodes["a"].Router(), id, "k"); err == nil {
 			t.Fatalf("read %q though a store is missing", v)
 		}
-		m, _ := g.nodes["a"].control.State().Member("c")
+		m, _ := g.nodes["a"].Cluster.State().Member("c")
 		if _, err := g.nodes["a"].Router().Control(t.Context(), &DeclareLost{Member: "c", Incarnation: m.Incarnation}); err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ func TestTransactionsGoOnAfterAColdStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		var wg sync.WaitGroup
-		for _, name := range sortedKeys(g.nodes) {
+		for _, name := range sortedNames(g.nodes) {
 			n := g.nodes[name]
 			delete(g.nodes, name)
 			wg.Go(func() {

@@ -131,7 +131,7 @@ func (g *rig) countFrom(old *increments, without string) *increments {
 	c.unknown.Store(old.unknown.Load())
 	c.refused.Store(old.refused.Load())
 	for _, n := range g.nodes {
-		if string(n.name) == without {
+		if string(n.ID) == without {
 			continue
 		}
 		for w := range 2 {
@@ -225,16 +225,16 @@ func TestMembersInMemoryComeBackAsNewOnes(t *testing.T) {
 		c := g.countFrom(&increments{id: id}, "b")
 		for range 2 {
 			time.Sleep(time.Second)
-			old := g.nodes["b"].incarnation
+			old := g.nodes["b"].Incarnation
 			g.crash("b")
 			time.Sleep(time.Second)
 			g.start("b")
 			g.ready()
 			g.eventually("the cluster is whole again", g.whole)
 			g.eventually("the member votes as a new one", func() bool {
-				s := g.nodes["a"].control.State()
+				s := g.nodes["a"].Cluster.State()
 				m, _ := s.Member("b")
-				return len(s.Voters()) == 3 && m.Incarnation > old && len(g.nodes["a"].cgroup.Status().Members) == 3
+				return len(s.Voters()) == 3 && m.Incarnation > old && len(g.nodes["a"].ControlRaft.Status().Members) == 3
 			})
 		}
 		c.close()

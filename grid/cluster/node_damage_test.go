@@ -173,7 +173,7 @@ func testDamageTo(t *testing.T, kind string, damages []damage) {
 		g.ready()
 		put("m")
 		g.eventually("the cluster is whole", g.whole)
-		before := g.nodes["c"].incarnation
+		before := g.nodes["c"].Incarnation
 		if round%2 == 0 {
 			g.crash("c")
 		} else {
@@ -204,15 +204,15 @@ func testDamageTo(t *testing.T, kind string, damages []damage) {
 		for key, v := range want {
 			for _, n := range g.nodes {
 				if got, _ := read(t, n.Router(), id, key); got != v {
-					t.Fatalf("%s: %s reads %.20q through %s, want %.20q", damage.name, key, got, n.name, v)
+					t.Fatalf("%s: %s reads %.20q through %s, want %.20q", damage.name, key, got, n.ID, v)
 				}
 			}
 		}
-		aside, err := replica.Aside(g.nodes["c"].logs(), damageDir)
+		aside, err := replica.Aside(g.nodes["c"].LogConfig(), damageDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if renewed := g.nodes["c"].incarnation > before; renewed != (aside != "") {
+		if renewed := g.nodes["c"].Incarnation > before; renewed != (aside != "") {
 			t.Errorf("%s: set aside as %q, and a new incarnation: %v", damage.name, aside, renewed)
 		}
 		if aside == "" {
@@ -307,8 +307,8 @@ func TestADamagedMajorityWaits(t *testing.T) {
 				t.Errorf("%s serves", name)
 			}
 			cancel()
-			if name != "a" && (n.control.State().Formed() || n.checkLostLogs() == nil || !strings.Contains(n.checkLostLogs().Error(), n.aside)) {
-				t.Errorf("%s: formed %v, %v", name, n.control.State().Formed(), n.checkLostLogs())
+			if name != "a" && (n.Cluster.State().Formed() || n.CheckLostLogs() == nil || !strings.Contains(n.CheckLostLogs().Error(), n.Aside)) {
+				t.Errorf("%s: formed %v, %v", name, n.Cluster.State().Formed(), n.CheckLostLogs())
 			}
 		}
 		for _, m := range []string{"b", "c"} {
@@ -334,11 +334,11 @@ func TestABlankMemberOutgrowsItsFormerLife(t *testing.T) {
 				g.start("a", "b", "c")
 				g.ready()
 				g.eventually("the cluster is whole", g.whole)
-				m, _ := g.nodes["a"].control.State().Member("c")
+				m, _ := g.nodes["a"].Cluster.State().Member("c")
 				future := *m
 				future.Incarnation += ahead
 				g.crash("c")
-				if reply, err := g.nodes["a"].decide(t.Context(), &AdmitMember{Member: future}); err != nil || reply.Err() != nil {
+				if reply, err := g.nodes["a"].Decide(t.Context(), &AdmitMember{Member: future}); err != nil || reply.Err() != nil {
 					t.Fatal(err, reply.Err())
 				}
 				g.disks["c"] = vfs.NewCrashableMem() // A new disk.
@@ -364,8 +364,8 @@ func TestABlankMemberOutgrowsItsFormerLife(t *testing.T) {
 				g.ready()
 				g.eventually("the cluster is whole", g.whole)
 				g.agree()
-				if n := g.nodes["c"]; n.incarnation <= future.Incarnation {
-					t.Errorf("incarnation %d, the former life had %d", n.incarnation, future.Incarnation)
+				if n := g.nodes["c"]; n.Incarnation <= future.Incarnation {
+					t.Errorf("incarnation %d, the former life had %d", n.Incarnation, future.Incarnation)
 				}
 			})
 		})

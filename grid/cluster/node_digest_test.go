@@ -37,7 +37,7 @@ func (g *rig) damage(member, key string, id space.ID, by byte) {
 	g.t.Helper()
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
 	n := g.nodes[member]
-	h := n.replicaOf(n.control.State().Table[p])
+	h := n.replicaOf(n.Cluster.State().Table[p])
 	synctest.Wait() // no goroutine is reading it
 	err := h.Raft.Inspect(g.t.Context(), func() {
 		e, code := h.FSM.Partition(p).Get(id, []byte(key))
@@ -55,7 +55,7 @@ func (g *rig) damage(member, key string, id space.ID, by byte) {
 func (g *rig) seen(member, key string, id space.ID) string {
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
 	n := g.nodes[member]
-	found, err := n.Read(g.t.Context(), n.control.State().Table[p], Local, []Get{{Partition: p, Space: id, Key: []byte(key)}})
+	found, err := n.Read(g.t.Context(), n.Cluster.State().Table[p], Local, []Get{{Partition: p, Space: id, Key: []byte(key)}})
 	if err != nil || found[0].Code != space.OK {
 		return ""
 	}
@@ -65,9 +65,9 @@ func (g *rig) seen(member, key string, id space.ID) string {
 // roles returns the leader and the followers of the group of a key.
 func (g *rig) roles(key string) (leader string, followers []string) {
 	p := space.PartitionOf([]byte(key), g.cfg.Partitions)
-	for _, name := range sortedKeys(g.nodes) {
+	for _, name := range sortedNames(g.nodes) {
 		n := g.nodes[name]
-		if h := n.replicaOf(n.control.State().Table[p]); h != nil && h.serving() != nil {
+		if h := n.replicaOf(n.Cluster.State().Table[p]); h != nil && h.serving() != nil {
 			leader = name
 		} else {
 			followers = append(followers, name)
@@ -78,7 +78,7 @@ func (g *rig) roles(key string) (leader string, followers []string) {
 
 // mended returns how often a member's replica of a key's group was replaced.
 func (g *rig) mended(member, key string) uint64 {
-	s := g.nodes[member].control.State()
+	s := g.nodes[member].Cluster.State()
 	return s.Groups[s.Table[space.PartitionOf([]byte(key), g.cfg.Partitions)]-1].MendedTimes(MemberID(member))
 }
 
@@ -106,7 +106,7 @@ func TestADamagedReplicaIsReplaced(t *testing.T) {
 					}
 					begun := time.Now()
 					found := false
-					h := g.nodes[odd].replicaOf(g.nodes[odd].control.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
+					h := g.nodes[odd].replicaOf(g.nodes[odd].Cluster.State().Table[space.PartitionOf([]byte("k7"), g.cfg.Partitions)])
 					g.eventually("the replica is begun anew", func() bool {
 						found = found || h.Quarantined.Load()
 						if v := g.seen(odd, "k7", id); found && v != "" && v != "right" {
@@ -343,12 +343,12 @@ func TestAReplicaIsMendedWhileItsMemberIsAway(t *testing.T) {
 		g, id := compared(t, NodeConfig{Dir: "data"}, "a", "b", "c")
 		g.crash("c")
 		n := g.nodes["a"]
-		table := n.control.State().Groups
+		table := n.Cluster.State().Groups
 		before := map[GroupID]replica.ServerID{}
 		for i := range table {
 			r, _ := table[i].Replica("c")
 			before[table[i].ID] = serverID(&table[i], r)
-			reply, err := n.decide(t.Context(), &MendReplica{Group: table[i].ID, Member: "c", Incarnation: r.Incarnation, Times: 1})
+			reply, err := n.Decide(t.Context(), &MendReplica{Group: table[i].ID, Member: "c", Incarnation: r.Incarnation, Times: 1})
 			if err == nil {
 				err = reply.Err()
 			}

@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"context"
-	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,7 +39,7 @@ func TestAColdStartWaitsForAllStores(t *testing.T) {
 		g.start("a", "c")
 		time.Sleep(20 * time.Second)
 		for _, n := range g.nodes {
-			if n.control.State().Formed() {
+			if n.Cluster.State().Formed() {
 				t.Fatal("the cluster was formed without the member that has the newest store")
 			}
 		}
@@ -66,7 +64,7 @@ func TestAColdStartOutlivesItsSource(t *testing.T) {
 				n := g.nodes["a"]
 				p := space.PartitionOf([]byte("k"), g.cfg.Partitions)
 				source := func() MemberID {
-					s := n.control.State()
+					s := n.Cluster.State()
 					if !s.Formed() || s.Groups[s.Table[p]-1].Stage != Bootstrapping {
 						return ""
 					}
@@ -84,7 +82,7 @@ func TestAColdStartOutlivesItsSource(t *testing.T) {
 					if source() != "b" {
 						t.Fatal("the start went on without b, which is not lost")
 					}
-					m, _ := n.control.State().Member("b")
+					m, _ := n.Cluster.State().Member("b")
 					if _, err := n.Router().Control(t.Context(), &DeclareLost{Member: "b", Incarnation: m.Incarnation}); err != nil {
 						t.Fatal(err)
 					}
@@ -105,80 +103,13 @@ func TestLossIsAcceptedByAMajority(t *testing.T) {
 		g.cfg.Expect, g.cfg.AcceptLoss = 1, true
 		g.start("a")
 		time.Sleep(20 * time.Second)
-		if g.nodes["a"].control.State().Formed() {
+		if g.nodes["a"].Cluster.State().Formed() {
 			t.Fatal("one of three has formed the cluster")
 		}
 		g.start("c")
 		g.ready()
 		if v, _ := read(t, g.nodes["a"].Router(), id, "k"); v != "old" {
 			t.Errorf("k is %q", v)
-		}
-	})
-}
-
-// The newest store determines which members are missing. A store that another member has taken over
-// counts as present.
-func TestTheNewestAccountNamesTheMembers(t *testing.T) {
-	r := knownMembers{there: map[MemberID]bool{}}
-	r.markPresent("a", &StoredGrid{Cluster: ClusterID{1}, Version: 9, Owner: "a", Members: []MemberID{"a", "b", "c"}})
-	r.markPresent("x", &StoredGrid{Cluster: ClusterID{1}, Version: 4, Owner: "c", Members: []MemberID{"a", "c", "z"}})
-	r.markPresent("y", &StoredGrid{})
-	if got := r.absent(); !reflect.DeepEqual(got, []MemberID{"b"}) {
-		t.Errorf("%v are missed, want b alone", got)
-	}
-}
-
-// A store's metadata survives encoding and decoding.
-func TestAnAccountSurvivesItsEncoding(t *testing.T) {
-	want := StoredGrid{
-		Cluster: ClusterID{1}, Version: 2, Owner: "a", Members: []MemberID{"a", "b"}, Count: 3, Begun: true,
-		Spaces: []space.Definition{{ID: 4, Name: "s", Shape: space.ShapeAny}}, LastSpace: 5,
-		Sinks:      []Sink{{Sink: space.Sink{ID: 1, Name: "store", Required: true}}},
-		Partitions: []StoredPartition{{ID: 1, Position: space.Position{History: space.History{6}, Seq: 7}, Epoch: 8}},
-	}
-	if got, err := decodeStored(encodeStored(&want)); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, want %+v (%v)", got, want, err)
-	}
-}
-
-// A member that has joined a cluster does not form another one, even if an attempt was in progress,
-// and keeps its control state.
-func TestAFounderThatIsLateChangesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := alone(t, NodeConfig{})
-		before := n.control.State()
-		if err := newBootstrapper(&n.controlPlane).bootstrapWith(t.Context(), &Form{Cluster: ClusterID{9}, Durability: Memory, Members: []Member{n.self()}}, space.LevelFirst, &knownMembers{}); err == nil {
-			t.Error("a second cluster was founded")
-		}
-		if n.control.State() != before {
-			t.Errorf("the member is in cluster %s, was in %s", n.control.State().Cluster, before.Cluster)
-		}
-	})
-}
-
-// slowStore takes its time to tell what it holds.
-type slowStore struct{ *memoryStore }
-
-func (s slowStore) Stored(ctx context.Context) (StoredGrid, error) {
-	time.Sleep(consentTime + time.Second)
-	return s.memoryStore.Stored(ctx)
-}
-
-// A member does not form a cluster if its peers voted for another one while it read their stores.
-func TestConsentThatRanOutIsAskedForAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, err := openNode(t.Context(), NodeConfig{Store: slowStore{newMemoryStore()}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer n.Close()
-		time.Sleep(consentTime + time.Second/2)
-		if !n.consent.grant("another") {
-			t.Fatal("consent does not run out")
-		}
-		time.Sleep(time.Second)
-		if n.control.State().Formed() {
-			t.Error("the cluster was founded without consent")
 		}
 	})
 }

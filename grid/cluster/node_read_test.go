@@ -21,18 +21,18 @@ func TestACutLeaderAnswersNoRead(t *testing.T) {
 		write(t, g.nodes["a"].Router(), id, "k", "v")
 		var leader *localNode
 		for _, n := range g.nodes {
-			if h := n.replicaOf(n.control.State().Table[at(n.Router(), "k")]); h.serving() != nil {
+			if h := n.replicaOf(n.Cluster.State().Table[at(n.Router(), "k")]); h.serving() != nil {
 				leader = n
 			}
 		}
 		for name := range g.nodes {
-			if name != string(leader.name) {
-				g.net.Cut(string(leader.name), name)
+			if name != string(leader.ID) {
+				g.net.Cut(string(leader.ID), name)
 			}
 		}
 		sure := 0
 		for range 60 {
-			if h := leader.replicaOf(leader.control.State().Table[at(leader.Router(), "k")]); h.serving() != nil {
+			if h := leader.replicaOf(leader.Cluster.State().Table[at(leader.Router(), "k")]); h.serving() != nil {
 				sure++
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -19,13 +21,13 @@ const (
 
 var _ Service = (*localNode)(nil)
 
-func (n *localNode) State(context.Context) (*State, error) { return n.control.State(), nil }
+func (n *localNode) State(context.Context) (*State, error) { return n.Cluster.State(), nil }
 
 func (n *localNode) AgreedState(ctx context.Context) (*State, error) {
-	if err := n.agree(ctx); err != nil {
+	if err := n.Agree(ctx); err != nil {
 		return nil, err
 	}
-	return n.control.State(), nil
+	return n.Cluster.State(), nil
 }
 
 // leading returns the local replica of a group and its leadership, or an error if this member is
@@ -69,7 +71,7 @@ func (n *localNode) Await(ctx context.Context, g GroupID) error {
 	timer := time.NewTimer(rpc.WaitSlice)
 	defer timer.Stop()
 	for {
-		changed := n.roles.Changed()
+		changed := n.Roles.Changed()
 		h := n.replicaOf(g)
 		switch {
 		case h == nil:
@@ -123,7 +125,7 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 	if len(gets) >= group.PrefetchLeast {
 		h.FSM.Prefetch(gets)
 	}
-	if len(gets) > 1 && len(n.control.State().Readers) > 0 { // so that their misses share a query
+	if len(gets) > 1 && len(n.Cluster.State().Readers) > 0 { // so that their misses share a query
 		if err := h.archiver.misses.load(ctx, l.Leadership, gets); err != nil {
 			return nil, err
 		}
@@ -197,7 +199,7 @@ func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	n.monitor.Usage.Read(get.Space, get.Key)
 	n.evictor.noteRead(g, get, found)
-	absent := found.Code == space.CodeNotFound && belongs(n.control.State(), p, get)
+	absent := found.Code == space.CodeNotFound && belongs(n.Cluster.State(), p, get)
 	return (found.Code == space.OK || absent) && p.Logged(found) && (get.Query == nil || answerAtOnce(p, get, found))
 }
 
@@ -436,4 +438,26 @@ func (n *localNode) invokeOnLeader(ctx context.Context, g GroupID, call *Invocat
 	return h.invoke(ctx, l, p, call)
 }
 
-func (n *localNode) Refresh(ctx context.Context) error { return n.refresh(ctx) }
+func (n *localNode) Control(ctx context.Context, c Command) (Reply, error) {
+	own := control.MembersOwn(c)
+	switch c := c.(type) {
+	case *DismissMember:
+		return n.dismissal.dismiss(ctx, c)
+	case *RaiseLevel:
+		return n.RaiseLevel(ctx, c)
+	case *Form, *AdmitMember, *SetVoters, *SetReplicas, *BeginBootstrap, *EndBootstrap, *MendReplica, *control.SetAccess, *control.SetDiverged,
+		*control.ClaimHost, *control.ReleaseHost, *control.SetSlowDisk:
+		own = true
+	}
+	if own {
+		return Reply{Code: CodeInvalid, Version: n.Cluster.State().Version, Detail: "members settle this among themselves"}, nil
+	}
+	if refusal := n.connectors.checkSink(ctx, c); refusal.Code != OK {
+		return refusal, nil
+	}
+	return n.decideUnlessSealed(ctx, c)
+}
+
+func (n *localNode) SetBackups(ctx context.Context, before, text string) error {
+	return n.DecideOrFail(ctx, &control.SetBackups{Before: sha256.Sum256([]byte(before)), Text: text})
+}

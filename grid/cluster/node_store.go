@@ -60,50 +60,6 @@ type StoreInspector interface {
 	Inspect() any
 }
 
-// StoredGrid is a store's metadata about its grid. It is zero for a new store.
-type StoredGrid struct {
-	Cluster ClusterID
-	// Version is the version of the control state that this metadata reflects. It keeps growing
-	// across cold starts, so the store with the greater Version has the newer metadata.
-	Version uint64
-	Level   space.Level // the cluster's level at the last Bind
-	Owner   MemberID    // the member that the store belongs to
-	// Members lists the cluster's members by name, except those declared lost. A cold start needs
-	// all of them, or a majority if loss is accepted.
-	Members []MemberID
-	Count   int // the number of partitions in the grid
-	// Begun is true once every partition has served. From then on, a partition that no store has
-	// counts as lost.
-	Begun      bool
-	Spaces     []space.Definition
-	LastSpace  space.ID
-	Sinks      []Sink
-	Partitions []StoredPartition
-	// Access holds the users of a secured grid, as opaque text. It is empty for an open grid.
-	Access string
-	// Readers are the readers that fill spaces from databases.
-	Readers []Reader
-	// Moment names the backup that the store was restored from, until all partitions have served.
-	Moment string
-	// Settings are those of State.Settings, as opaque text.
-	Settings string
-}
-
-// StoredPartition is a store's progress on one partition.
-type StoredPartition struct {
-	ID space.PartitionID
-	// Position is the last change in the store, and Epoch is the epoch of the leader that made it.
-	// Within one history, the store with the greater Seq is newer. Across histories, the one with
-	// the greater Epoch is, because each history starts above the stored epochs of its
-	// predecessors.
-	Position space.Position
-	Epoch    space.Epoch
-	Clock    space.Time // the partition's clock at that change
-	// Unfinished is the Index that Leave recorded at Position, or 0 if there is none. It breaks
-	// ties between stores at the same Position: the greater one is newer.
-	Unfinished uint64
-}
-
 // StoreSource is the interface through which a store reads a partition.
 type StoreSource interface {
 	// Describe returns the partition's identity and its last change. It does not

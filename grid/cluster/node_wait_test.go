@@ -156,7 +156,7 @@ func (q *queue) leader() string {
 
 func (q *queue) others(than string) []*Router {
 	var rs []*Router
-	for _, name := range sortedKeys(q.g.nodes) {
+	for _, name := range sortedNames(q.g.nodes) {
 		if name != than {
 			rs = append(rs, q.g.nodes[name].Router())
 		}

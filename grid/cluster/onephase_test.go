@@ -27,7 +27,7 @@ func (t topologyAt) State() *State { return control.AtLevel(t.Topology.State(), 
 
 // routerAt returns a router that uses what a level offers, and sends everything to svc.
 func routerAt(n *localNode, level space.Level, svc Service) *Router {
-	return NewRouter(RouterConfig{Topology: topologyAt{topology{&n.controlPlane}, level}, Self: n.name, Local: svc})
+	return NewRouter(RouterConfig{Topology: topologyAt{n.Topology(), level}, Self: n.ID, Local: svc})
 }
 
 // inBothProtocols runs a test in a bubble, at a level with two-phase commit and at one with one-phase commit.

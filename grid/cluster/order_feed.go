@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -43,15 +44,15 @@ type offerRequest struct {
 }
 
 func (o *commitOrder) init(n *localNode) {
-	o.n = n
-	if o.sinks, _ = n.cfg.Sinks.(orderedSinks); o.sinks != nil {
-		o.sinks.UseOrder(o, func() space.Level { return n.control.State().Level })
+	o.n, o.sinks = n, n.ext.ordered
+	if o.sinks != nil {
+		o.sinks.UseOrder(o, func() space.Level { return n.Cluster.State().Level })
 	}
 }
 
 // Spaces returns the spaces whose commands get stamps.
 func (o *commitOrder) Spaces() *group.OrderedSpaces {
-	state := o.n.control.State()
+	state := o.n.Cluster.State()
 	if s := o.cached.Load(); s != nil && s.State == state {
 		return s
 	}
@@ -73,7 +74,7 @@ func (o *commitOrder) Spaces() *group.OrderedSpaces {
 
 // askLeader sends a request to the leader of a group. local answers if that is this member.
 func askLeader[T any](ctx context.Context, n *localNode, g GroupID, kind uint8, question *offerRequest, local func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), memberCallTime)
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), membership.CallTime)
 	defer cancel()
 	return router.Ask(ctx, n.router, g, rpc.Linearizable, func(ctx context.Context, svc Service) (answer T, err error) {
 		remote, ok := svc.(*Remote)
@@ -148,17 +149,17 @@ func (o *commitOrder) offer(ctx context.Context, q *offerRequest, confirm bool) 
 
 // groups returns the groups that have partitions.
 func (o *commitOrder) groups() []GroupID {
-	return slices.Compact(slices.Sorted(slices.Values(o.n.control.State().Table)))
+	return slices.Compact(slices.Sorted(slices.Values(o.n.Cluster.State().Table)))
 }
 
 // Hosting implements merge.Leaders.
 func (o *commitOrder) Hosting() (hosts, remote bool) {
 	_, _, err := o.n.leading(group.Coordinator)
-	return err == nil, slices.ContainsFunc(o.n.control.State().Table, func(g GroupID) bool { return g != group.Coordinator })
+	return err == nil, slices.ContainsFunc(o.n.Cluster.State().Table, func(g GroupID) bool { return g != group.Coordinator })
 }
 
 // Partitions implements merge.Leaders.
-func (o *commitOrder) Partitions() int { return len(o.n.control.State().Table) }
+func (o *commitOrder) Partitions() int { return len(o.n.Cluster.State().Table) }
 
 // Collect implements merge.Leaders. One group needs no quorum check, because any prefix of its log is in order.
 func (o *commitOrder) Collect(ctx context.Context, q *merge.Request) (*merge.Reply, error) {

@@ -125,7 +125,7 @@ func TestAPartyDoesNotWaitForItsSlowest(t *testing.T) {
 
 // send sends one party, of calls with these bodies.
 func (x *queueing) send(ctx context.Context, bodies []string, answer func(int, Outcome)) error {
-	svc, err := x.r.Member(ctx, x.n.name)
+	svc, err := x.r.Member(ctx, x.n.ID)
 	if err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func TestAPartyOutlivesItsLeader(t *testing.T) {
 		g, x, got := crowded(t, space.LevelParties, c)
 		x.throng(300, got)
 		time.Sleep(held50 + 150*time.Millisecond)
-		g.crash(string(x.n.name))
+		g.crash(string(x.n.ID))
 		x.wg.Wait()
 		got.once(t)
 		if v, _ := read(t, x.r, defaultSpace(t, x.r), "hot"); v != fmt.Sprint(1+loners+300) {
@@ -197,10 +197,10 @@ func TestAPartyLosesItsAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, x, got := crowded(t, space.LevelParties, &turnstile{})
 		x.throng(300, got)
-		g.net.CutOneWay(string(x.n.name), "client")
+		g.net.CutOneWay(string(x.n.ID), "client")
 		time.Sleep(2 * held50)
-		g.net.Reset(string(x.n.name), "client")
-		g.net.Heal(string(x.n.name), "client")
+		g.net.Reset(string(x.n.ID), "client")
+		g.net.Heal(string(x.n.ID), "client")
 		x.wg.Wait()
 		got.once(t)
 		if v, _ := read(t, x.r, defaultSpace(t, x.r), "hot"); v != fmt.Sprint(1+loners+300) {

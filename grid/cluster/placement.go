@@ -92,7 +92,7 @@ func belongs(s *State, p *group.Hosted, get *Get) bool {
 // partition, where absence proves nothing. Hits cost no hash. In a space that is Together the whole request
 // fails instead, so that the error can give the reason. Callers that have shared it retry alone.
 func (n *localNode) rejectMisdirected(g GroupID, gets []Get, found []Found) error {
-	s := n.control.State()
+	s := n.Cluster.State()
 	for i := range found {
 		if found[i].Code != space.CodeNotFound {
 			continue
@@ -129,7 +129,7 @@ func (h *groupReplica) countMisplaced(ctx context.Context, id space.PartitionID)
 	if err != nil || img == nil { // the replica is closing, or the partition has moved
 		return 0, ctx.Err()
 	}
-	count, job := len(h.n.control.State().Table), pace.Begin(group.DigestPatience)
+	count, job := len(h.n.Cluster.State().Table), pace.Begin(group.DigestPatience)
 	seen, misplaced := 0, 0
 	for _, def := range img.Definitions() {
 		img.Scan(def.ID, func(e space.Entry) bool {

@@ -14,7 +14,7 @@ func (h *groupReplica) checkPredicateLevel(p *group.Hosted, encoded []byte) erro
 	switch {
 	case p.Level() >= level:
 		return nil
-	case h.n.control.State().Level >= level: // the partition follows shortly, and the client retries
+	case h.n.Cluster.State().Level >= level: // the partition follows shortly, and the client retries
 		return fmt.Errorf("%w: this condition needs level %d", ErrUnavailable, level)
 	case predicate.HasDecimals(encoded):
 		what = "a comparison of decimals"

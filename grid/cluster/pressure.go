@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
@@ -88,9 +89,9 @@ func (t *pressureTable) worst(counts func(MemberID) bool) (worst pressure) {
 
 // answerPressure serves rpc.CallPressure.
 func (n *localNode) answerPressure(body []byte) ([]byte, error) {
-	return answerWith(body, func(p pressure) bool {
-		_, known := n.control.State().Member(p.Member)
-		if known && p.Member != n.name {
+	return membership.AnswerWith(body, func(p pressure) bool {
+		_, known := n.Cluster.State().Member(p.Member)
+		if known && p.Member != n.ID {
 			p.until = time.Now().Add(pressureTime)
 			n.pressures.set(p)
 		}
@@ -115,17 +116,17 @@ type sentPressure struct {
 
 // send tells p to the members that have not heard it lately. It does not block.
 func (s *pressureSender) send(ctx context.Context, p pressure) {
-	state, short := s.n.control.State(), p.level() >= budget.Full
+	state, short := s.n.Cluster.State(), p.level() >= budget.Full
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !short && len(s.peers) == 0 || state.Level < space.LevelOnePhase {
 		return
 	}
 	maps.DeleteFunc(s.peers, func(_ MemberID, sent *sentPressure) bool { return !sent.inFlight && time.Since(sent.at) > pressureTime })
-	for _, id := range keptMembers(state) {
+	for _, id := range membership.KeptMembers(state) {
 		sent := s.peers[id]
 		switch {
-		case id == s.n.name, sent == nil && !short:
+		case id == s.n.ID, sent == nil && !short:
 			continue
 		case sent != nil && (sent.inFlight || sent.pressure == p && (!short || time.Since(sent.at) < pressureEvery)):
 			continue
@@ -134,7 +135,7 @@ func (s *pressureSender) send(ctx context.Context, p pressure) {
 		s.peers[id] = sent
 		s.n.wg.Go(func() {
 			// A notice that is lost is repeated, or else the one before it expires.
-			_, _ = askMember[bool](ctx, s.n, id, rpc.CallPressure, p)
+			_, _ = membership.Ask[bool](ctx, s.n.Member, id, rpc.CallPressure, p)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			sent.inFlight = false

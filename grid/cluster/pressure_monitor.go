@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -23,41 +22,6 @@ const (
 	collectRest  = 10
 )
 
-// applySizes fills in the sizes that the configuration leaves open from the limit of memory and the size of the disk.
-func (e *nodeEnv) applySizes() {
-	c := &e.cfg
-	var disk uint64
-	if c.Dir != "" {
-		if _, disk = folder.Room(c.Logs.FS, c.Dir); disk == 0 { // it may not exist yet
-			_, disk = folder.Room(c.Logs.FS, filepath.Dir(c.Dir))
-		}
-	}
-	e.sizes = budget.SizesFor(c.MaxMemory, int64(disk))
-	orDefault(&c.RetentionBytes, e.sizes.Retention)
-	orDefault(&c.BacklogBytes, e.sizes.Backlog)
-	orDefault(&c.Logs.MemTableBytes, uint64(e.sizes.LogMemTable))
-	orDefault(&c.Logs.CacheBytes, e.sizes.LogCache)
-	orDefault(&c.Logs.RecentBytes, e.sizes.RecentLog)
-}
-
-func orDefault[T int64 | uint64](field *T, value T) {
-	if *field == 0 {
-		*field = value
-	}
-}
-
-// logSizes returns the bytes of log that a group applies between snapshots, and that it keeps after one.
-func (e *nodeEnv) logSizes(durable bool) (between, trailing int64) {
-	between, trailing = e.sizes.MemoryLog, e.sizes.MemoryLog
-	if durable {
-		between, trailing = e.sizes.DiskLog, e.sizes.DiskTrailing
-	}
-	if e.cfg.SnapshotLogBytes != 0 {
-		between = e.cfg.SnapshotLogBytes
-	}
-	return between, trailing
-}
-
 // pressureMonitor measures this member's memory and disk, and publishes their levels. It runs on one goroutine.
 type pressureMonitor struct {
 	n      *localNode
@@ -73,11 +37,11 @@ type pressureMonitor struct {
 
 // startPressureMonitor starts the goroutines of a member that has a limit. It measures once before it returns.
 func (n *localNode) startPressureMonitor() {
-	if n.cfg.MaxMemory <= 0 && n.storage == nil {
+	if n.cfg.MaxMemory <= 0 && n.Logs == nil {
 		return
 	}
 	m := &pressureMonitor{
-		n: n, own: pressure{Member: n.name}, sender: pressureSender{n: n, peers: map[MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
+		n: n, own: pressure{Member: n.ID}, sender: pressureSender{n: n, peers: map[MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
 	}
 	m.collected.Store(new(time.Time))
 	r := &spaceReclaimer{n: n, due: make(chan struct{}, 1)}
@@ -85,12 +49,12 @@ func (n *localNode) startPressureMonitor() {
 	n.wg.Go(m.collectGarbage)
 	n.wg.Go(r.run)
 	n.wg.Go(func() {
-		for n.ctx.Err() == nil {
+		for n.Ctx.Err() == nil {
 			every := wake.OnBeat(measureEvery)
 			if m.own.level() > budget.Normal {
 				every = measureHighEvery
 			}
-			n.sleep(every, nil, nil)
+			n.Sleep(every, nil, nil)
 			m.measure(r)
 		}
 	})
@@ -114,12 +78,12 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 	}
 	switch short := m.own.level() >= budget.Full; {
 	case short && was.level() < budget.Full:
-		n.log.Warn("writes that add data are refused", "reason", m.own.refusal(), "needed_memory", limits.NeededMemory,
+		n.Log.Warn("writes that add data are refused", "reason", m.own.refusal(), "needed_memory", limits.NeededMemory,
 			"max_memory", limits.MaxMemory, "disk_reserve", limits.DiskReserve)
 	case !short && was.level() >= budget.Full:
-		n.log.Info("this member has room for writes again")
+		n.Log.Info("this member has room for writes again")
 	}
-	m.sender.send(n.ctx, m.own)
+	m.sender.send(n.Ctx, m.own)
 	if m.own.Disk >= budget.High || m.own.Memory >= budget.Full {
 		wake.Signal(r.due)
 	}
@@ -152,7 +116,7 @@ func (m *pressureMonitor) collectGarbage() {
 	for {
 		select {
 		case <-m.collect:
-		case <-n.ctx.Done():
+		case <-n.Ctx.Done():
 			return
 		}
 		began := time.Now()
@@ -160,7 +124,7 @@ func (m *pressureMonitor) collectGarbage() {
 			runtime.GC()
 		}
 		m.collected.Store(&began)
-		n.sleep(max(collectEvery, collectRest*time.Since(began)), nil, nil)
+		n.Sleep(max(collectEvery, collectRest*time.Since(began)), nil, nil)
 	}
 }
 
@@ -169,7 +133,7 @@ func (n *localNode) neededMemory() int64 {
 	switch {
 	case n.cfg.NeededMemory != nil:
 		return n.cfg.NeededMemory()
-	case n.storage == nil:
+	case n.Logs == nil:
 		return budget.Needed()
 	}
 	return budget.Needed() + n.sizes.OffHeap()
@@ -177,7 +141,7 @@ func (n *localNode) neededMemory() int64 {
 
 // measureDisk returns the state of the data directory's file system, if there is one and it tells.
 func (n *localNode) measureDisk() (disk budget.Disk, known bool) {
-	if n.storage == nil {
+	if n.Logs == nil {
 		return disk, false
 	}
 	free, total := folder.Room(n.cfg.Logs.FS, n.cfg.Dir)

@@ -48,14 +48,14 @@ type reclaimCause struct {
 
 // keepBallast allocates the ballast once, when the disk begins to fill but has room for it.
 func (r *spaceReclaimer) keepBallast(disk budget.Disk) {
-	store, ok := r.n.cfg.Store.(reclaimableStore)
+	store := r.n.ext.reclaimer
 	spare := disk.Free - disk.Mark()
-	if !ok || r.ballast || spare > ballastFrom || spare < r.n.sizes.Ballast+disk.Reserve/2 {
+	if store == nil || r.ballast || spare > ballastFrom || spare < r.n.sizes.Ballast+disk.Reserve/2 {
 		return
 	}
 	r.ballast = true
 	if err := store.AllocateBallast(); err != nil {
-		r.n.log.Warn("there is no ballast: if the disk fills up, free some space before the next start", "err", err)
+		r.n.Log.Warn("there is no ballast: if the disk fills up, free some space before the next start", "err", err)
 	}
 }
 
@@ -64,15 +64,15 @@ func (r *spaceReclaimer) run() {
 	for {
 		select {
 		case <-r.due:
-		case <-n.ctx.Done():
+		case <-n.Ctx.Done():
 			return
 		}
 		began := time.Now()
-		if err := r.round(); err != nil && n.ctx.Err() == nil {
+		if err := r.round(); err != nil && n.Ctx.Err() == nil {
 			r.rounds++
-			n.log.Warn("the space of deleted entries is not reclaimed yet", "err", err)
+			n.Log.Warn("the space of deleted entries is not reclaimed yet", "err", err)
 		}
-		n.sleep(max(reclaimEvery, reclaimRest*time.Since(began)), nil, nil)
+		n.Sleep(max(reclaimEvery, reclaimRest*time.Since(began)), nil, nil)
 	}
 }
 
@@ -99,10 +99,10 @@ func (r *spaceReclaimer) round() (err error) {
 		}
 	}
 	if limits.Disk >= budget.High {
-		err = errors.Join(err, n.storage.Reclaim(n.ctx))
+		err = errors.Join(err, n.Logs.Reclaim(n.Ctx))
 	}
-	if store, ok := n.cfg.Store.(reclaimableStore); ok && full {
-		err = errors.Join(err, store.Reclaim(n.ctx))
+	if store := n.ext.reclaimer; store != nil && full {
+		err = errors.Join(err, store.Reclaim(n.Ctx))
 	}
 	return err
 }

@@ -36,9 +36,9 @@ func TestTrimsPassAFullSink(t *testing.T) {
 
 // The buffers follow the memory limit, unless the configuration sets them.
 func TestBuffersFollowMaxMemory(t *testing.T) {
-	e := nodeEnv{cfg: NodeConfig{MaxMemory: 512 << 20, BacklogBytes: 7}}
-	e.applySizes()
-	if c := &e.cfg; c.RetentionBytes != 32<<20 || c.BacklogBytes != 7 || c.Logs.MemTableBytes != 4<<20 || c.Logs.CacheBytes != 9<<20 {
+	c := NodeConfig{MaxMemory: 512 << 20, BacklogBytes: 7}
+	c.fillDefaults()
+	if c.RetentionBytes != 32<<20 || c.BacklogBytes != 7 || c.Logs.MemTableBytes != 4<<20 || c.Logs.CacheBytes != 9<<20 {
 		t.Errorf("%+v", c)
 	}
 	if s := budget.SizesFor(0, 0); s.Retention != DefaultRetentionBytes || s.Backlog != DefaultBacklogBytes {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -52,14 +53,14 @@ func pubsubEnv(r *Router, self MemberID) pubsub.Env {
 }
 
 func newMemberBus(n *localNode) *pubsub.Bus {
-	relay := &relayLinks{peers: &n.peerServer, links: rpc.NewLinks(n.dialMember), boots: map[string]uint64{}}
-	relay.links.Relays, relay.links.NoPings = n.links.Relays, true
+	relay := &relayLinks{peers: n.Member, links: rpc.NewLinks(n.DialMember), boots: map[string]uint64{}}
+	relay.links.Relays, relay.links.NoPings = n.Links.Relays, true
 	return pubsub.New(pubsub.Config{
-		Env: pubsubEnv(n.router, n.name), Self: string(n.name), Refresh: n.router.Agree,
+		Env: pubsubEnv(n.router, n.ID), Self: string(n.ID), Refresh: n.router.Agree,
 		Call: relay.call, CloseLinks: func() { _ = relay.links.Close() }, // it never fails
 		AwaitAlive: func(ctx context.Context, member string) {
-			gossiped, decided := n.peering.Changed(), n.states.Changed()
-			if n.seemsAlive(MemberID(member)) {
+			gossiped, decided := n.Peering.Changed(), n.States.Changed()
+			if n.SeemsAlive(MemberID(member)) {
 				return
 			}
 			select {
@@ -75,7 +76,7 @@ func newMemberBus(n *localNode) *pubsub.Bus {
 // delay the cluster's own requests, and have no pings, so that an idle Bus wakes nobody. A host that vanishes
 // sends no reset, so a connection is closed when a request times out, or when its member has restarted.
 type relayLinks struct {
-	peers *peerServer
+	peers *membership.Member
 	links rpc.Links
 
 	mu    sync.Mutex
@@ -83,7 +84,7 @@ type relayLinks struct {
 }
 
 func (r *relayLinks) call(ctx context.Context, member string, request []byte) ([]byte, error) {
-	if err := r.peers.checkLevel(MemberID(member)); err != nil {
+	if err := r.peers.CheckLevel(MemberID(member)); err != nil {
 		return nil, err
 	}
 	conn, err := r.links.Connect(ctx, member)
@@ -103,7 +104,7 @@ func (r *relayLinks) call(ctx context.Context, member string, request []byte) ([
 
 // restarted reports whether a member has started again since the last call.
 func (r *relayLinks) restarted(member string) bool {
-	m, ok := r.peers.state().Member(MemberID(member))
+	m, ok := r.peers.Cluster.State().Member(MemberID(member))
 	if !ok {
 		return false
 	}
@@ -131,12 +132,12 @@ func (c userChannels) Stream(ctx context.Context, request []byte, each func([]by
 // memberKeyspace implements pubsub.Keyspace.
 type memberKeyspace struct{ n *localNode }
 
-func (k memberKeyspace) Events() string { return control.KeyEvents(k.n.control.State()) }
+func (k memberKeyspace) Events() string { return control.KeyEvents(k.n.Cluster.State()) }
 
-func (k memberKeyspace) Changed() <-chan struct{} { return k.n.states.Changed() }
+func (k memberKeyspace) Changed() <-chan struct{} { return k.n.States.Changed() }
 
 func (k memberKeyspace) SetEvents(ctx context.Context, flags string) error {
-	if flags == "" && k.n.control.State().Level < space.LevelStructures {
+	if flags == "" && k.n.Cluster.State().Level < space.LevelStructures {
 		return nil
 	}
 	if err := k.n.bus.Ready(ctx); err != nil {

@@ -18,7 +18,7 @@ func (k memberKeyspace) Follow(ctx context.Context, ready func(pubsub.CatchUp), 
 	}
 	var req FollowRequest
 	waiting := map[space.PartitionID]bool{}
-	for p := range k.n.control.State().Table {
+	for p := range k.n.Cluster.State().Table {
 		req.From = append(req.From, FollowFrom{Partition: space.PartitionID(p), Now: true})
 		waiting[space.PartitionID(p)] = true
 	}

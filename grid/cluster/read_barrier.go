@@ -69,7 +69,7 @@ func (h *groupReplica) awaitMatches(ctx context.Context, partitions []space.Part
 	if len(blocked) == 0 {
 		return nil
 	}
-	filter, err := h.n.control.State().NewFilter(id, template, predicate)
+	filter, err := h.n.Cluster.State().NewFilter(id, template, predicate)
 	if err != nil {
 		return err
 	}

@@ -80,8 +80,8 @@ func (g *rig) wipe(names ...string) {
 // restartRecovering starts every member again that has stopped for a recovery, and checks that it keeps its old logs.
 func (g *rig) restartRecovering() {
 	g.t.Helper()
-	for _, m := range sortedKeys(g.nodes) {
-		if n := g.nodes[m]; n.retiring() {
+	for _, m := range sortedNames(g.nodes) {
+		if n := g.nodes[m]; n.Retiring() {
 			if why := <-n.Dismissed(); !errors.Is(why, recovery.ErrRestart) {
 				g.t.Fatalf("%s stops with %v", m, why)
 			}
@@ -112,7 +112,7 @@ func TestRecoveryOfALostMajority(t *testing.T) {
 		})
 		g.refusesRecovery("a", "not part of a cluster")
 		plan, err := g.askRecovery("c", false)
-		if got := fmt.Sprint(plan); err != nil || got != "{[c] [a b] [] 5 false}" || g.nodes["c"].acceptsLoss() {
+		if got := fmt.Sprint(plan); err != nil || got != "{[c] [a b] [] 5 false}" || g.nodes["c"].AcceptsLoss() {
 			t.Fatalf("without accepting the loss: %s, %v", got, err)
 		}
 		if _, err := g.askRecovery("c", true); err != nil {
@@ -126,7 +126,7 @@ func TestRecoveryOfALostMajority(t *testing.T) {
 			}
 		}
 		g.eventually("no member accepts a further loss", func() bool {
-			return !g.nodes["a"].acceptsLoss() && !g.nodes["b"].acceptsLoss() && !g.nodes["c"].acceptsLoss()
+			return !g.nodes["a"].AcceptsLoss() && !g.nodes["b"].AcceptsLoss() && !g.nodes["c"].AcceptsLoss()
 		})
 	})
 }
@@ -139,11 +139,11 @@ func TestRecoveryOfOneGroup(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g, id := startStored(t, 5)
 				var wiped []string
-				for _, r := range g.nodes["a"].control.State().Groups[0].Replicas[:lost] {
+				for _, r := range g.nodes["a"].Cluster.State().Groups[0].Replicas[:lost] {
 					wiped = append(wiped, string(r.Member))
 				}
 				g.wipe(wiped...)
-				survivor := sortedKeys(g.nodes)[0]
+				survivor := sortedNames(g.nodes)[0]
 				g.start(wiped...)
 				g.eventually("the alarm is raised", func() bool { return g.alarms(survivor) == "majority-lost" })
 				plan, err := g.askRecovery(survivor, true)

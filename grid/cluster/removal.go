@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -41,8 +40,8 @@ func (n *localNode) Dismissed() <-chan error { return n.dismissal.why }
 
 func (n *localNode) PeerAddrs() []string {
 	var addrs []string
-	for _, p := range n.peers() {
-		if p.Member != n.name {
+	for _, p := range n.Peers() {
+		if p.Member != n.ID {
 			addrs = append(addrs, p.Peer)
 		}
 	}
@@ -54,19 +53,18 @@ func (d *removalHandler) handleNotice(f removalNotice) bool {
 	n := d.n
 	if f.Target > 0 {
 		d.keptOut.Do(func() {
-			n.log.Warn("this member is not admitted until spacegrid scale to raises the number of members", "members", f.Target)
+			n.Log.Warn("this member is not admitted until spacegrid scale to raises the number of members", "members", f.Target)
 		})
 		return false
 	}
-	if s := n.control.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.incarnation != f.Incarnation {
+	if s := n.Cluster.State(); !s.Formed() || s.Cluster != f.Cluster || s.Version > f.Version || n.Incarnation != f.Incarnation {
 		return false
 	}
 	why := ErrRemoved
 	if f.Lost {
 		why = givenUpError{}
-		if n.storage != nil {
-			next := max(n.incarnation+nextLife, uint64(n.cfg.Wall().UnixNano()))
-			why = errors.Join(why, n.storage.SetMeta(metaNext, binary.AppendUvarint(nil, next)))
+		if err := n.RenewAtNextStart(); err != nil {
+			why = errors.Join(why, err)
 		}
 	}
 	d.end(why)
@@ -85,9 +83,9 @@ func (givenUpError) Is(target error) bool { return target == ErrOutlived }
 func (d *removalHandler) end(why error) {
 	d.once.Do(func() {
 		if errors.Is(why, ErrRemoved) {
-			d.n.log.Info("this member has left its cluster")
+			d.n.Log.Info("this member has left its cluster")
 		} else {
-			d.n.log.Error("this member must not go on", "err", why)
+			d.n.Log.Error("this member must not go on", "err", why)
 		}
 		d.ended.Store(true)
 		d.why <- why
@@ -95,9 +93,9 @@ func (d *removalHandler) end(why error) {
 		// its own call of Close.
 		go func() {
 			if errors.Is(why, ErrRemoved) {
-				d.n.sleep(time.Minute, nil, nil)
+				d.n.Sleep(time.Minute, nil, nil)
 			}
-			if d.n.ctx.Err() == nil {
+			if d.n.Ctx.Err() == nil {
 				_ = d.n.Close()
 			}
 		}()
@@ -107,20 +105,20 @@ func (d *removalHandler) end(why error) {
 // dismiss carries out an operator's DismissMember.
 func (d *removalHandler) dismiss(ctx context.Context, c *DismissMember) (Reply, error) {
 	n := d.n
-	if err := n.agree(ctx); err != nil {
+	if err := n.Agree(ctx); err != nil {
 		return Reply{}, err
 	}
-	s := n.control.State()
+	s := n.Cluster.State()
 	if _, known := s.Member(c.Member); known && c.Lost && !isLost(s, c.Member) && answers(ctx, n, c.Member) {
 		return Reply{Code: CodeInvalid, Version: s.Version, Detail: fmt.Sprintf("member %s answers: let it leave, or stop it first", c.Member)}, nil
 	}
 	if s.Level >= space.LevelManaged {
-		return n.decide(ctx, c)
+		return n.Decide(ctx, c)
 	}
 	// A dead member blocks an upgrade, so dismissing must also work below LevelManaged.
 	plain, refusal := control.Dismissal(s, c)
 	if plain == nil {
 		return refusal, nil
 	}
-	return n.decide(ctx, plain)
+	return n.Decide(ctx, plain)
 }

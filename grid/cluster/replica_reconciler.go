@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -43,25 +44,25 @@ type replicaReconciler struct {
 // assigned to this member.
 func (k *replicaReconciler) run() {
 	again := keepAgain
-	for k.n.ctx.Err() == nil {
-		states := k.n.states.Changed()
+	for k.n.Ctx.Err() == nil {
+		states := k.n.States.Changed()
 		wait := keepEvery
 		if err := k.n.outlived(); err != nil {
 			k.n.dismissal.end(err)
 			return
 		}
-		switch err := k.reconcileAll(k.n.control.State()); {
+		switch err := k.reconcileAll(k.n.Cluster.State()); {
 		case err == nil:
 			again = keepAgain
 		case errors.Is(err, errRaising), errors.Is(err, errLookAgain):
 			wait = keepAgain
 		default:
-			if k.n.ctx.Err() == nil {
-				k.n.log.Warn("a replica is not as the table says yet", "err", err)
+			if k.n.Ctx.Err() == nil {
+				k.n.Log.Warn("a replica is not as the table says yet", "err", err)
 			}
 			wait, again = again, min(2*again, keepEvery)
 		}
-		k.n.sleep(wait, states, nil)
+		k.n.Sleep(wait, states, nil)
 	}
 }
 
@@ -99,41 +100,30 @@ var ErrOutlived = errors.New("cluster: this life of the member is over (start it
 // restart, since both start under the next boot number. Such a copy is detected by what the member
 // had acknowledged; see replica.Group.RolledBack.
 func (n *localNode) outlived() error {
-	m, ok := n.control.State().Member(n.name)
+	m, ok := n.Cluster.State().Member(n.ID)
 	switch {
-	case !ok || m.Incarnation < n.incarnation:
+	case !ok || m.Incarnation < n.Incarnation:
 		return nil
-	case m.Incarnation > n.incarnation, m.Boot > n.boot:
-		return fmt.Errorf("%w: incarnation %d, boot %d, was seen, this is %d, %d", ErrOutlived, m.Incarnation, m.Boot, n.incarnation, n.boot)
+	case m.Incarnation > n.Incarnation, m.Boot > n.Boot:
+		return fmt.Errorf("%w: incarnation %d, boot %d, was seen, this is %d, %d", ErrOutlived, m.Incarnation, m.Boot, n.Incarnation, n.Boot)
 	case m.State == Lost:
 		return fmt.Errorf("%w: it was declared lost", ErrOutlived)
 	}
 	return nil
 }
 
-// keptMembers returns the members whose stores count at a cold start.
-func keptMembers(s *State) []MemberID {
-	var ids []MemberID
-	for i := range s.Members {
-		if s.Members[i].State != Lost {
-			ids = append(ids, s.Members[i].ID)
-		}
-	}
-	return ids
-}
-
 // bindStore writes the grid's metadata to the store whenever it has changed. It fails for a store
 // that belongs to another cluster.
 func (k *replicaReconciler) bindStore(s *State) error {
 	b := k.bound
-	members, begun := keptMembers(s), allBegun(s)
+	members, begun := membership.KeptMembers(s), membership.AllBegun(s)
 	if k.n.cfg.Store == nil || !s.Formed() ||
 		b != nil && (b.Begun && b.Moment == "" || !begun) && b.Level == s.Level && b.Access == control.Access(s) && sameList(b.Spaces, s.Spaces) && sameList(b.Sinks, s.Sinks) &&
 			sameList(b.Readers, s.Readers) && b.Settings == s.Settings() && slices.Equal(b.Members, members) {
 		return nil
 	}
 	if b == nil {
-		has, err := k.n.stored(k.n.ctx)
+		has, err := k.n.Stored(k.n.Ctx)
 		if err != nil && !errors.Is(err, ErrStoreLost) {
 			return fmt.Errorf("cluster: look into the store: %w", err)
 		}
@@ -155,11 +145,11 @@ func (k *replicaReconciler) bindStore(s *State) error {
 	// Begun is never reset, not even during a cold start.
 	begun = begun || b.Begun
 	b = &StoredGrid{
-		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.name, Members: members, Count: len(s.Table),
+		Cluster: s.Cluster, Version: s.Version, Level: s.Level, Owner: k.n.ID, Members: members, Count: len(s.Table),
 		Begun: begun, Spaces: s.Spaces, LastSpace: s.LastSpace, Sinks: s.Sinks, Access: control.Access(s), Readers: s.Readers,
 		Moment: moment, Settings: s.Settings(),
 	}
-	if err := k.n.cfg.Store.Bind(k.n.ctx, *b); err != nil {
+	if err := k.n.cfg.Store.Bind(k.n.Ctx, *b); err != nil {
 		return fmt.Errorf("cluster: bind the store: %w", err)
 	}
 	k.bound = b
@@ -170,19 +160,19 @@ func (k *replicaReconciler) bindStore(s *State) error {
 func (k *replicaReconciler) reconcileGroup(g *Group) error {
 	k.n.holding <- struct{}{}
 	defer func() { <-k.n.holding }()
-	if k.n.ctx.Err() != nil {
-		return k.n.ctx.Err()
+	if k.n.Ctx.Err() != nil {
+		return k.n.Ctx.Err()
 	}
-	mine := slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Member == k.n.name && r.Incarnation == k.n.incarnation })
+	mine := slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Member == k.n.ID && r.Incarnation == k.n.Incarnation })
 	h := k.n.groups[g.ID].Load()
 	b := &g.Bootstrap
-	first := g.Stage == Bootstrapping && b.Member == k.n.name && b.Incarnation == k.n.incarnation
+	first := g.Stage == Bootstrapping && b.Member == k.n.ID && b.Incarnation == k.n.Incarnation
 	switch {
 	case g.Stage == Unborn:
 		return nil
 	case !mine && h == nil:
 		return k.dropStored(g.ID)
-	case h != nil && (!mine || h.life < control.ReplicaLife(g, k.n.name)):
+	case h != nil && (!mine || h.life < control.ReplicaLife(g, k.n.ID)):
 		// The replica has moved away or was restarted from scratch, so the local state is obsolete.
 		if err := k.discard(h); err != nil || !mine {
 			return err
@@ -195,11 +185,11 @@ func (k *replicaReconciler) reconcileGroup(g *Group) error {
 		}
 		var err error
 		if h, err = k.n.openReplica(g); err != nil {
-			return k.n.damaged(err)
+			return k.n.Damaged(err)
 		}
 		k.n.groups[g.ID].Store(h)
 	}
-	if control.ScaleOf(k.n.control.State()).Moved > 0 && !h.FSM.Loading.Load() {
+	if control.ScaleOf(k.n.Cluster.State()).Moved > 0 && !h.FSM.Loading.Load() {
 		h.offerToStore(false)
 	}
 	if first {
@@ -218,13 +208,13 @@ var errLookAgain = errors.New("cluster: the table is looked at again")
 // start. Right after a restart the state may be older than before, and must not be a reason to
 // delete anything.
 func (k *replicaReconciler) caughtUp() error {
-	if k.n.caughtUp.Load() {
+	if k.n.CaughtUp.Load() {
 		return nil
 	}
-	if err := k.n.Refresh(k.n.ctx); err != nil {
+	if err := k.n.Refresh(k.n.Ctx); err != nil {
 		return fmt.Errorf("%w: %w", errNotSure, err)
 	}
-	k.n.caughtUp.Store(true)
+	k.n.CaughtUp.Store(true)
 	return errLookAgain
 }
 
@@ -239,31 +229,31 @@ func (k *replicaReconciler) discard(h *groupReplica) error {
 
 // dropStored deletes the log and snapshots of a group that this member does not host.
 func (k *replicaReconciler) dropStored(g GroupID) error {
-	if k.n.storage == nil {
+	if k.n.Logs == nil {
 		return nil
 	}
-	ids, err := k.n.storage.Groups()
+	ids, err := k.n.Logs.Groups()
 	if err != nil || !slices.Contains(ids, uint32(g)) {
 		return err
 	}
 	if err := k.caughtUp(); err != nil {
 		return err
 	}
-	if err := k.n.storage.DropGroup(uint32(g)); err != nil {
+	if err := k.n.Logs.DropGroup(uint32(g)); err != nil {
 		return err
 	}
-	return replica.RemoveSnapshots(k.n.snapshots(g))
+	return replica.RemoveSnapshots(k.n.Snapshots(g))
 }
 
 // dropOutdated deletes the on-disk data of an earlier generation of a group's local replica, and
 // records the current generation (control.ReplicaLife).
 func (k *replicaReconciler) dropOutdated(g *Group) error {
-	if k.n.storage == nil {
+	if k.n.Logs == nil {
 		return nil
 	}
-	life := control.ReplicaLife(g, k.n.name)
+	life := control.ReplicaLife(g, k.n.ID)
 	name := metaAttempt + strconv.Itoa(int(g.ID))
-	kept, err := k.n.keptNumber(name, 0)
+	kept, err := k.n.KeptNumber(name, 0)
 	if err != nil || kept == life {
 		return err
 	}
@@ -273,7 +263,7 @@ func (k *replicaReconciler) dropOutdated(g *Group) error {
 	if err := k.dropStored(g.ID); err != nil {
 		return err
 	}
-	return k.n.storage.SetMeta(name, binary.AppendUvarint(nil, life))
+	return k.n.Logs.SetMeta(name, binary.AppendUvarint(nil, life))
 }
 
 // bootstrap builds a group's initial state, unless an interrupted bootstrap already has, and then
@@ -286,7 +276,7 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	if empty {
 		// The control log is being replayed, and may be at the bootstrap of a group that has since
 		// moved to other members.
-		if k.n.boot > 1 {
+		if k.n.Boot > 1 {
 			if err := k.caughtUp(); err != nil {
 				return err
 			}
@@ -295,7 +285,7 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 		if err != nil {
 			return err
 		}
-		coming := k.firstPartitions(others, k.n.emptyBase(k.n.ctx, g))
+		coming := k.firstPartitions(others, k.n.emptyBase(k.n.Ctx, g))
 		if err := h.Found(places, coming); err != nil {
 			return err
 		}
@@ -312,9 +302,9 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	if h.FSM.Loading.Load() || !(h.votersPromoted(g) && h.storeKnowsPartitions(g)) && time.Since(h.founded) < raiseTime {
 		return errRaising
 	}
-	ctx, cancel := context.WithTimeout(k.n.ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(k.n.Ctx, membership.CallTime)
 	defer cancel()
-	return k.n.decideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
+	return k.n.DecideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
 }
 
 // storeKnowsPartitions reports whether the local store has a record of the partitions that started
@@ -333,7 +323,7 @@ func (h *groupReplica) storeKnowsPartitions(g *Group) bool {
 // firstPartitions builds partitions from their sources. Each starts a new history, the empty ones
 // at emptyBase.
 func (k *replicaReconciler) firstPartitions(sources []Source, emptyBase space.Seq) iter.Seq2[*space.Partition, error] {
-	return parallelInOrder(k.n.ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
+	return parallelInOrder(k.n.Ctx, runtime.GOMAXPROCS(0), len(sources), func(ctx context.Context, i int) (*space.Partition, error) {
 		src := &sources[i]
 		p, err := k.firstPartition(ctx, src, emptyBase)
 		if err != nil {
@@ -390,15 +380,15 @@ func (k *replicaReconciler) firstPartition(ctx context.Context, src *Source, emp
 		return space.NewLoader(space.Loaded{ID: src.Partition, History: h, Base: emptyBase}).Partition()
 	case k.n.cfg.Store == nil:
 		return nil, errors.New("this member has no store to read with (open it with one)")
-	case src.Member == k.n.name || src.Member == "":
+	case src.Member == k.n.ID || src.Member == "":
 		return k.n.cfg.Store.Load(ctx, src.Partition, k.beginning(src, h))
 	}
-	return k.n.importFrom(ctx, src.Member, src.Partition, k.beginning(src, h))
+	return k.n.ImportFrom(ctx, src.Member, src.Partition, k.beginning(src, h))
 }
 
 func (k *replicaReconciler) beginning(src *Source, h space.History) space.Beginning {
 	b := space.Beginning{History: h, Above: src.Epoch, Base: k.n.baseAfter(src.Seq)}
-	s := k.n.control.State()
+	s := k.n.Cluster.State()
 	g, _ := s.Group(s.Table[src.Partition])
 	// Archived entries are later read only from the stores of replicas. From any other store
 	// everything is loaded into memory, and is archived once the replicas' stores have it.

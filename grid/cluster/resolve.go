@@ -26,13 +26,13 @@ func (n *localNode) resolve() {
 	defer timer.Stop()
 	for {
 		select {
-		case <-n.ctx.Done():
+		case <-n.Ctx.Done():
 			return
 		case <-timer.C:
 		}
 		for i := range n.groups {
 			if h := n.groups[i].Load(); h != nil {
-				if err := h.resolve(n.router); err != nil && n.ctx.Err() == nil {
+				if err := h.resolve(n.router); err != nil && n.Ctx.Err() == nil {
 					h.Log.Debug("transactions left behind are not resolved yet", "err", err)
 				}
 			}

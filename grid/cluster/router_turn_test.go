@@ -16,9 +16,9 @@ import (
 func (g *rig) busiest() (string, GroupID) {
 	led := map[string][]GroupID{}
 	best := ""
-	for _, name := range sortedKeys(g.nodes) {
+	for _, name := range sortedNames(g.nodes) {
 		n := g.nodes[name]
-		for _, gr := range n.control.State().Groups {
+		for _, gr := range n.Cluster.State().Groups {
 			if h := n.replicaOf(gr.ID); h != nil && h.serving() != nil {
 				led[name] = append(led[name], gr.ID)
 			}
@@ -56,7 +56,7 @@ func TestClientsGoOnWithTheNextLeader(t *testing.T) {
 	}{
 		{"dead", func(g *rig, leader string) { g.crash(leader) }, 50 * time.Millisecond, 0},
 		{"paused", func(g *rig, leader string) {
-			for _, other := range append(sortedKeys(g.nodes), "client") {
+			for _, other := range append(sortedNames(g.nodes), "client") {
 				if other != leader {
 					g.net.Cut(leader, other)
 				}
@@ -101,7 +101,7 @@ func writeOver(t *testing.T, fault func(g *rig, leader string)) time.Duration {
 	if v, ok := read(t, r, id, key); !ok || v != "after" {
 		t.Errorf("read %q, %v", v, ok)
 	}
-	for _, a := range sortedKeys(g.nodes) {
+	for _, a := range sortedNames(g.nodes) {
 		g.net.Heal(leader, a)
 		g.net.Heal(leader, "client")
 	}
@@ -138,7 +138,7 @@ func TestManyCallersGoOnWithTheNextLeader(t *testing.T) {
 	}{
 		{"dead", func(g *rig, leader string) { g.crash(leader) }, 50 * time.Millisecond},
 		{"paused", func(g *rig, leader string) {
-			for _, other := range append(sortedKeys(g.nodes), "client") {
+			for _, other := range append(sortedNames(g.nodes), "client") {
 				if other != leader {
 					g.net.Cut(leader, other)
 				}
@@ -196,7 +196,7 @@ func longestOver(t *testing.T, fault func(g *rig, leader string)) time.Duration 
 	time.Sleep(time.Second)
 	close(stop)
 	all.Wait()
-	for _, a := range sortedKeys(g.nodes) {
+	for _, a := range sortedNames(g.nodes) {
 		g.net.Heal(leader, a)
 		g.net.Heal(leader, "client")
 	}

@@ -92,7 +92,7 @@ func expectNoTransactions(t *testing.T, n *localNode) {
 		err := h.Raft.Inspect(t.Context(), func() {
 			for id, p := range h.FSM.All() {
 				if s := p.Status(); s.Prepared > 0 || len(p.Unsettled(1<<62, 9)) > 0 {
-					t.Errorf("partition %d on %s: %d prepared, unsettled %v", id, n.name, s.Prepared, p.Unsettled(1<<62, 9))
+					t.Errorf("partition %d on %s: %d prepared, unsettled %v", id, n.ID, s.Prepared, p.Unsettled(1<<62, 9))
 				}
 			}
 		})
@@ -515,7 +515,7 @@ func TestGivenUpKeysAreFreeSoon(t *testing.T) {
 				here = append(here, key)
 			}
 		}
-		r := NewRouter(RouterConfig{Topology: topology{&n.controlPlane}, Self: n.name, Local: apart{n, table[0], time.Now().Add(3 * time.Second)}})
+		r := NewRouter(RouterConfig{Topology: n.Topology(), Self: n.ID, Local: apart{n, table[0], time.Now().Add(3 * time.Second)}})
 		defer r.Close()
 		for _, keys := range [][]string{there, here} {
 			ref := prepared(t, n.Router(), []*TxnPart{partOf(r, writeOp(id, keys[0], "1")), partOf(r, writeOp(id, keys[1], "1"))})

@@ -5,41 +5,10 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
-
-// callMember is like localNode.call, but also works for this member itself.
-func callMember(ctx context.Context, n *localNode, to MemberID, kind uint8, body []byte) ([]byte, error) {
-	if to == n.name {
-		return n.memberCall(ctx, kind, body)
-	}
-	return n.call(ctx, to, kind, body)
-}
-
-// askMember sends a request that the member answers from memory. Such requests are rare, and are
-// encoded as JSON so that later releases can add fields.
-func askMember[T any](ctx context.Context, n *localNode, to MemberID, kind uint8, question any) (answer T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
-	defer cancel()
-	b, err := json.Marshal(question)
-	if err == nil {
-		b, err = callMember(ctx, n, to, kind, b)
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &answer)
-	}
-	return answer, err
-}
-
-// answerWith is the server side of askMember.
-func answerWith[Q, A any](body []byte, answer func(Q) A) ([]byte, error) {
-	var q Q
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, rpc.Malformed(err)
-	}
-	return json.Marshal(answer(q))
-}
 
 // scaleCalls handles the requests between members about copies and absences.
 type scaleCalls struct{ n *localNode }
@@ -48,15 +17,15 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 	n := c.n
 	switch kind {
 	case rpc.CallRoom:
-		return answerWith(body, n.copyThrottle.refusalReason)
+		return membership.AnswerWith(body, n.copyThrottle.refusalReason)
 	case rpc.CallSurvey:
 		return json.Marshal(surveyCollector{n}.own(ctx))
 	case rpc.CallReach:
-		return answerWith(body, func(id MemberID) bool { return answers(ctx, n, id) })
+		return membership.AnswerWith(body, func(id MemberID) bool { return answers(ctx, n, id) })
 	case rpc.CallFarewell:
-		return answerWith(body, n.dismissal.handleNotice)
+		return membership.AnswerWith(body, n.dismissal.handleNotice)
 	case rpc.CallKept:
-		return answerWith(body, c.kept)
+		return membership.AnswerWith(body, c.kept)
 	case rpc.CallProbeDisk:
 		took, err := n.answerDiskProbe()
 		if err != nil {
@@ -96,7 +65,7 @@ func (c scaleCalls) kept(p space.PartitionID) (a storeProgress) {
 // storeReaches reports whether a member's store has a partition up to seq, and whether the member
 // has a store. A member that does not answer is assumed to have one.
 func storeReaches(ctx context.Context, n *localNode, m MemberID, p space.PartitionID, seq space.Seq) (has, keeps bool) {
-	a, err := askMember[storeProgress](ctx, n, m, rpc.CallKept, p)
+	a, err := membership.Ask[storeProgress](ctx, n.Member, m, rpc.CallKept, p)
 	return err == nil && a.Fed && a.Seq >= seq, err != nil || a.Store
 }
 
@@ -107,6 +76,6 @@ const reachTime = time.Second
 func answers(ctx context.Context, n *localNode, id MemberID) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTime)
 	defer cancel()
-	a, err := n.probe(ctx, id, probeRequest{})
-	return err == nil && a.Member.ID == id && (a.Cluster.IsZero() || a.Cluster == n.control.State().Cluster)
+	m, cluster, err := n.IdentityOf(ctx, id)
+	return err == nil && m.ID == id && (cluster.IsZero() || cluster == n.Cluster.State().Cluster)
 }

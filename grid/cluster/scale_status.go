@@ -15,8 +15,8 @@ import (
 
 // status answers Inspect("scale").
 func (sv surveyCollector) status(ctx context.Context) (*scale.Status, error) {
-	agreed := sv.n.agree(ctx) == nil
-	s := sv.n.control.State()
+	agreed := sv.n.Agree(ctx) == nil
+	s := sv.n.Cluster.State()
 	if !s.Formed() {
 		return nil, fmt.Errorf("%w: this member belongs to no cluster yet", ErrUnavailable)
 	}

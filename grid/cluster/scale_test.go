@@ -60,7 +60,7 @@ func (g *rig) noted(text string) {
 func (g *rig) order(c Command) {
 	g.t.Helper()
 	if d, ok := c.(*DismissMember); ok {
-		m, _ := g.nodes["a"].control.State().Member(d.Member)
+		m, _ := g.nodes["a"].Cluster.State().Member(d.Member)
 		d.Incarnation = m.Incarnation
 	}
 	if _, err := g.nodes["a"].Router().Control(g.t.Context(), c); err != nil {
@@ -294,10 +294,10 @@ func TestClustersDoNotMix(t *testing.T) {
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		g.nodes["b"].gossip.Join(ctx, seeds)
+		g.nodes["b"].Gossip.Join(ctx, seeds)
 		<-ctx.Done()
 		for name, n := range g.nodes {
-			if peers := n.gossip.Members(); len(peers) != 1 {
+			if peers := n.Gossip.Members(); len(peers) != 1 {
 				t.Errorf("%s gossips with %+v", name, peers)
 			}
 		}
@@ -323,7 +323,7 @@ func TestAnOldTableChangesNothing(t *testing.T) {
 			old.Groups = slices.Clone(groups)
 			age()
 			synctest.Wait()
-			n.caughtUp.Store(false)
+			n.CaughtUp.Store(false)
 			err := (&replicaReconciler{n: n}).reconcileAll(&old)
 			if h := n.replicaOf(3); h != nil && len(h.FSM.All()) > 0 || n.replicaOf(1) == nil || n.replicaOf(2) == nil {
 				t.Errorf("a group was begun anew, or a replica thrown away: %v", err)

@@ -12,8 +12,8 @@ import (
 // scatter answers an Invocation that is a request of a scatter. As for any linearizable read, the
 // quorum check comes after the partitions have been read.
 func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocation) ([]byte, error) {
-	runner, ok := h.n.cfg.Handlers.(scatter.Runner)
-	if !ok {
+	runner := h.n.ext.scatter
+	if runner == nil {
 		return nil, ErrUnknownHandler
 	}
 	q, err := scatter.ParseRequest(call.Scatter)
@@ -21,7 +21,7 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 		return nil, rpc.Malformed(err)
 	}
 	ctx = withTrace(ctx, call)
-	traced := tracing.NewCall(ctx, call.Unit, call.Handler, string(h.n.name))
+	traced := tracing.NewCall(ctx, call.Unit, call.Handler, string(h.n.ID))
 	defer traced.End()
 	answer, err := runner.RunScatter(traced.BeginAttempt(ctx), call.Unit, call.Handler, call.Body, &q, func(ctx context.Context, id space.PartitionID) (*scatter.Snapshot, error) {
 		return h.scatterSnapshot(ctx, l, id)
@@ -46,7 +46,7 @@ func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id sp
 		}
 		return nil, err
 	}
-	spaces, due := h.n.control.State().Spaces, false
+	spaces, due := h.n.Cluster.State().Spaces, false
 	cut := func() {
 		p := h.FSM.Partition(id)
 		if p == nil {
@@ -74,12 +74,12 @@ type scatterCatalog struct {
 	n   *localNode
 }
 
-func (c scatterCatalog) Partitions() int { return len(c.n.control.State().Table) }
+func (c scatterCatalog) Partitions() int { return len(c.n.Cluster.State().Table) }
 
 func (c scatterCatalog) Definition(name string) *space.Definition {
-	def, ok := c.n.control.State().Space(name)
-	if !ok && c.n.agree(c.ctx) == nil { // the state may be stale
-		def, ok = c.n.control.State().Space(name)
+	def, ok := c.n.Cluster.State().Space(name)
+	if !ok && c.n.Agree(c.ctx) == nil { // the state may be stale
+		def, ok = c.n.Cluster.State().Space(name)
 	}
 	if !ok {
 		return nil
@@ -88,7 +88,7 @@ func (c scatterCatalog) Definition(name string) *space.Definition {
 }
 
 func (c scatterCatalog) Dropped(id space.ID) bool {
-	s := c.n.control.State()
+	s := c.n.Cluster.State()
 	_, exists := s.SpaceByID(id)
 	return !exists && id <= s.LastSpace
 }

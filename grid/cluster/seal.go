@@ -48,15 +48,15 @@ func (n *localNode) decideUnlessSealed(ctx context.Context, c Command) (Reply, e
 		*control.RemoveReader, *control.SetKeyEvents:
 	case *control.SetAccess:
 		if state := n.monitor.Seal.State(); state == nil || !state.Confirmed || state.Seal.Phase == seal.Replaced {
-			return n.decide(ctx, c)
+			return n.Decide(ctx, c)
 		}
 	default:
-		return n.decide(ctx, c)
+		return n.Decide(ctx, c)
 	}
 	if err := n.refuseSealed(); err != nil {
 		return Reply{}, err
 	}
-	reply, err := n.decide(ctx, c)
+	reply, err := n.Decide(ctx, c)
 	if err == nil {
 		err = rpc.SealedAfter(n.monitor.Seal.State().Refusal(seal.Settle))
 	}
@@ -65,7 +65,7 @@ func (n *localNode) decideUnlessSealed(ctx context.Context, c Command) (Reply, e
 
 // observeSite tells the gate what the control state says.
 func (n *localNode) observeSite() {
-	n.monitor.Seal.Observe(func() string { return n.control.State().Backups() })
+	n.monitor.Seal.Observe(func() string { return n.Cluster.State().Backups() })
 }
 
 // watchSeal acts on changes of the gate until the member closes. It ends the long polls of a sealed site, so that their clients
@@ -73,7 +73,7 @@ func (n *localNode) observeSite() {
 // before the control log is replayed, and the gate must be closed by then.
 func (n *localNode) watchSeal() {
 	var persisted seal.Site
-	for n.ctx.Err() == nil {
+	for n.Ctx.Err() == nil {
 		changed := n.monitor.Seal.Changed()
 		state := n.monitor.Seal.State()
 		if n.replacement.note(state); state != nil && state.Seal.Phase.Sealed() {
@@ -84,30 +84,15 @@ func (n *localNode) watchSeal() {
 			}
 		}
 		if state != nil && (state.Generation != persisted.Generation || state.MaxLag != persisted.MaxLag) {
-			if err := newLevelUpgrader(&n.controlPlane).snapshotControl(n.ctx); err != nil {
-				n.log.Debug("the site is not in a snapshot of the control state yet", "err", err)
+			if err := n.SnapshotControl(n.Ctx); err != nil {
+				n.Log.Debug("the site is not in a snapshot of the control state yet", "err", err)
 				continue
 			}
 			persisted = state.Site
 		}
 		select {
 		case <-changed:
-		case <-n.ctx.Done():
+		case <-n.Ctx.Done():
 		}
 	}
-}
-
-// levelChecker is a Sinks that can refuse a level because of a standby site.
-type levelChecker interface {
-	CheckLevel(ctx context.Context, level space.Level) error
-}
-
-// standbysHoldBack returns why a level must not be raised yet, or "".
-func (u levelUpgrader) standbysHoldBack(ctx context.Context, v *upgradeView) string {
-	if checker, ok := u.cfg.Sinks.(levelChecker); ok && v.Agreed < v.Newest {
-		if err := checker.CheckLevel(ctx, v.Newest); err != nil {
-			return err.Error()
-		}
-	}
-	return ""
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -55,12 +56,10 @@ const lingerTime = 10 * time.Second
 // memberSecurity owns a member's certificates, authentication, authorization and admin socket. In
 // an open grid, gate, guard and admin are nil.
 type memberSecurity struct {
+	member    *membership.Member
+	cfg       *NodeConfig
 	admission *admission.Gate // set before requests are served
-	*nodeEnv
-
-	identity *memberIdentity
-	network  *peerServer
-	users    userRegistry
+	users     userRegistry
 
 	gate  *access.Gate
 	guard *guard.Guard
@@ -82,24 +81,24 @@ func (ms *memberSecurity) securePort(ctx context.Context, l net.Listener) (net.L
 		return nil, errors.New("cluster: a member of a secured grid needs a directory for its certificates (set Dir, or Security.Certs)")
 	}
 	certs, err := cert.Open(ctx, cert.Config{
-		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(ms.cfg.ClusterName, "spacegrid"), Name: string(ms.identity.name)},
-		Hosts: cert.Hosts(s.Hosts, ms.network.addr, ms.cfg.Listen, ms.cfg.RESP, ms.cfg.HTTP),
-		Token: s.JoinToken, Create: s.NewAuthority, Dial: ms.network.dial, Members: ms.network.memberAddrs, Logger: ms.log,
-		OnGossipKeys: ms.network.keys.Set,
+		Dir: s.Certs, Self: cert.Identity{Role: cert.Member, Cluster: cmp.Or(ms.cfg.ClusterName, "spacegrid"), Name: string(ms.member.ID)},
+		Hosts: cert.Hosts(s.Hosts, ms.member.Advertised, ms.cfg.Listen, ms.cfg.RESP, ms.cfg.HTTP),
+		Token: s.JoinToken, Create: s.NewAuthority, Dial: ms.member.Dial, Members: ms.member.MemberAddrs, Logger: ms.member.Log,
+		OnGossipKeys: ms.member.GossipKeys.Set,
 	})
 	if err != nil {
 		return nil, err
 	}
-	audit := ms.log
+	audit := ms.member.Log
 	if s.Audit != nil {
-		audit = s.Audit.With("member", string(ms.identity.name))
+		audit = s.Audit.With("member", string(ms.member.ID))
 	}
 	gate := access.NewGate(access.Config{
-		Register: ms.users, Certs: certs, Gossip: ms.network.gossipAddr, Unavailable: ErrUnavailable, Logger: ms.log, Audit: audit,
-		Level:  func() space.Level { return ms.network.state().Level },
-		Spaces: func() []space.Definition { return ms.network.state().Spaces },
+		Register: ms.users, Certs: certs, Gossip: ms.member.GossipAddr, Unavailable: ErrUnavailable, Logger: ms.member.Log, Audit: audit,
+		Level:  func() space.Level { return ms.member.Cluster.State().Level },
+		Spaces: func() []space.Definition { return ms.member.Cluster.State().Spaces },
 	})
-	ms.gate, ms.network.dial = gate, certs.Dialer(cert.Member)
+	ms.gate, ms.member.Dial = gate, certs.Dialer(cert.Member)
 	return certs.Listener(l, gate.Desk()), nil
 }
 
@@ -118,16 +117,16 @@ func (ms *memberSecurity) openGuard(r *Router, wg *sync.WaitGroup) (err error) {
 	}
 	ms.guard = guard.New(ms.gate, r, copyDir)
 	for _, run := range []func(context.Context){ms.gate.Run, ms.gate.Certs().Run} {
-		wg.Go(func() { run(ms.ctx) })
+		wg.Go(func() { run(ms.member.Ctx) })
 	}
 	if s.AdminDir == "" {
 		return nil
 	}
-	l, err := access.ListenAdmin(ms.ctx, s.AdminDir)
+	l, err := access.ListenAdmin(ms.member.Ctx, s.AdminDir)
 	if err != nil {
 		return fmt.Errorf("cluster: open the operator's socket: %w", err)
 	}
-	ms.admin = wire.NewMux(wire.ClosedListener{Listener: l, Admit: ms.admitOperator}, wire.MuxConfig{Log: ms.log})
+	ms.admin = wire.NewMux(wire.ClosedListener{Listener: l, Admit: ms.admitOperator}, wire.MuxConfig{Log: ms.member.Log})
 	return nil
 }
 
@@ -168,11 +167,11 @@ func (ms *memberSecurity) serveRequests(s *rpc.Server) func(net.Conn) {
 func (ms *memberSecurity) admitOperator(ctx context.Context, nc net.Conn) (*wire.Peer, error) {
 	peer := &wire.Peer{Conn: nc}
 	return peer, access.AcceptAdmin(nc, func(addr string) (err error) {
-		members := ms.network.state().Members
+		members := ms.member.Cluster.State().Members
 		switch i := slices.IndexFunc(members, func(m Member) bool { return m.Peer == addr }); {
-		case addr == access.ThisMember, addr == ms.network.addr:
+		case addr == access.ThisMember, addr == ms.member.Advertised:
 		case i >= 0:
-			peer.Client, err = ms.network.links.Connect(ctx, string(members[i].ID))
+			peer.Client, err = ms.member.Links.Connect(ctx, string(members[i].ID))
 		default:
 			err = fmt.Errorf("cluster: no member listens at %s", addr)
 		}
@@ -204,6 +203,6 @@ func (ms *memberSecurity) serveOperator(nc net.Conn, s *rpc.Server) {
 // checkSecured stops a member that has no security configuration if s belongs to a secured grid.
 func (ms *memberSecurity) checkSecured(s *State) {
 	if ms.cfg.Security == nil && control.Access(s) != "" {
-		ms.missing.Do(func() { ms.failStop(access.ErrSecuredGrid) })
+		ms.missing.Do(func() { ms.member.FailStop(access.ErrSecuredGrid) })
 	}
 }

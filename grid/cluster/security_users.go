@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -19,9 +20,7 @@ import (
 // userRegistry implements access.Register. It stores the users of a secured grid in the control
 // state.
 type userRegistry struct {
-	identity  *memberIdentity
-	network   *peerServer
-	plane     *controlPlane
+	member    *membership.Member
 	replicaOf func(GroupID) *groupReplica
 	decide    func(context.Context, Command) (Reply, error)
 	syncGate  func() // makes the member's access.Gate load the current users
@@ -29,9 +28,9 @@ type userRegistry struct {
 
 var _ access.Register = userRegistry{}
 
-func (r userRegistry) Roster() string                    { return control.Access(r.plane.control.State()) }
-func (r userRegistry) Changed() <-chan struct{}          { return r.plane.states.Changed() }
-func (r userRegistry) Confirm(ctx context.Context) error { return r.plane.agree(ctx) }
+func (r userRegistry) Roster() string                    { return control.Access(r.member.Cluster.State()) }
+func (r userRegistry) Changed() <-chan struct{}          { return r.member.States.Changed() }
+func (r userRegistry) Confirm(ctx context.Context) error { return r.member.Agree(ctx) }
 
 func (r userRegistry) Swap(ctx context.Context, old, next string) error {
 	reply, err := r.decide(ctx, &control.SetAccess{Before: sha256.Sum256([]byte(old)), Text: next})
@@ -42,9 +41,9 @@ func (r userRegistry) Swap(ctx context.Context, old, next string) error {
 }
 
 func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
-	s := r.plane.control.State()
+	s := r.member.Cluster.State()
 	unreached := make([]string, len(s.Members))
 	body := append(binary.AppendUvarint(nil, s.Version), 0)
 	if drain {
@@ -57,10 +56,10 @@ func (r userRegistry) Spread(ctx context.Context, drain bool) []string {
 		}
 		wg.Go(func() {
 			var err error
-			if m.ID == r.identity.name {
+			if m.ID == r.member.ID {
 				err = r.enforce(ctx, body)
 			} else {
-				_, err = r.network.call(ctx, m.ID, rpc.CallEnforce, body)
+				_, err = r.member.Call(ctx, m.ID, rpc.CallEnforce, body)
 			}
 			if err != nil {
 				unreached[i] = string(m.ID)
@@ -79,9 +78,9 @@ func (r userRegistry) enforce(ctx context.Context, body []byte) error {
 	if err := d.Done(); err != nil {
 		return rpc.Malformed(err)
 	}
-	err := r.plane.reach(ctx, version)
+	err := r.member.Reach(ctx, version)
 	r.syncGate()
-	for _, g := range r.plane.control.State().Groups {
+	for _, g := range r.member.Cluster.State().Groups {
 		if h := r.replicaOf(g.ID); h != nil && drain && err == nil {
 			err = h.awaitPrepared(ctx)
 		}

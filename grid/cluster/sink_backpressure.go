@@ -125,7 +125,7 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 	for id, p := range h.FSM.All() {
 		var names []string
 		for _, s := range sinks[id] {
-			if s.watermark < t.told[id].Floor && b.holdsBack(h.n.control.State(), p, s.name, share) {
+			if s.watermark < t.told[id].Floor && b.holdsBack(h.n.Cluster.State(), p, s.name, share) {
 				names = append(names, s.name)
 			}
 		}

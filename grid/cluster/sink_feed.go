@@ -19,7 +19,7 @@ func (h *groupReplica) feedSinks(l *leadership) {
 	if sinks == nil {
 		return
 	}
-	s := h.n.control.State()
+	s := h.n.Cluster.State()
 	if l.defined != s.Version {
 		l.defined = s.Version
 		sinks.Define(s.Version, s.Sinks)
@@ -49,7 +49,7 @@ func (h *groupReplica) stopFeedingSinks() {
 }
 
 func (n *localNode) Operate(ctx context.Context, request []byte) ([]byte, error) {
-	if answer, handled, err := n.operateRecovery(ctx, request); handled {
+	if answer, handled, err := n.OperateRecovery(ctx, request); handled {
 		return answer, err
 	}
 	if n.cfg.Sinks == nil {
@@ -59,7 +59,7 @@ func (n *localNode) Operate(ctx context.Context, request []byte) ([]byte, error)
 }
 
 func (n *localNode) Watermark(ctx context.Context, p space.PartitionID, sink space.SinkID) (seq space.Seq, err error) {
-	s := n.control.State()
+	s := n.Cluster.State()
 	if int(p) >= len(s.Table) {
 		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", p)}
 	}
@@ -89,15 +89,15 @@ func (n *localNode) Watermark(ctx context.Context, p space.PartitionID, sink spa
 const durableEvery = 20 * time.Millisecond
 
 func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq space.Seq, version uint64) error {
-	if err := n.reach(ctx, version); err != nil {
+	if err := n.Reach(ctx, version); err != nil {
 		return err
 	}
-	s := n.control.State()
+	s := n.Cluster.State()
 	if int(p) >= len(s.Table) {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", p)}
 	}
 	for {
-		h, _, err := n.leading(n.control.State().Table[p])
+		h, _, err := n.leading(n.Cluster.State().Table[p])
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (n *localNode) AwaitDurable(ctx context.Context, p space.PartitionID, seq s
 			has := func(k Sink) bool {
 				return slices.ContainsFunc(st.Watermarks, func(w space.Watermark) bool { return w.Sink == k.ID && w.Seq >= seq })
 			}
-			now := n.control.State()
+			now := n.Cluster.State()
 			durable = st.Seq >= seq && !slices.ContainsFunc(now.Sinks, func(k Sink) bool { return k.Required && !has(k) && concerns(now, &k, c, seq) })
 		})
 		if err != nil {

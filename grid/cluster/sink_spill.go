@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/spill"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
@@ -31,8 +32,8 @@ const (
 // oldest changes spill to disk first. If that is not enough, leaders apply backpressure to writes:
 // see backpressureState.
 type changeBacklog struct {
-	*nodeEnv
-
+	member   *membership.Member
+	cfg      *NodeConfig
 	state    func() *State
 	listLogs func() (logs []*space.Changelog, memory int64) // of all partitions on this member
 	// listBacklogs lists those among them that are the backlogs of single sinks.
@@ -90,7 +91,7 @@ func (b *changeBacklog) spillMarks() (from, to int64) {
 func (b *changeBacklog) spillLogs() {
 	full := false
 	for {
-		if b.sleep(wake.OnBeat(spillEvery), b.spillDue, nil); b.ctx.Err() != nil {
+		if b.member.Sleep(wake.OnBeat(spillEvery), b.spillDue, nil); b.member.Ctx.Err() != nil {
 			return
 		}
 		from, to := b.spillMarks()
@@ -106,7 +107,7 @@ func (b *changeBacklog) spillLogs() {
 		}
 		err := b.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
 		if err != nil && !full {
-			b.log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", b.spill.Bytes(), "err", err)
+			b.member.Log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", b.spill.Bytes(), "err", err)
 		}
 		full = err != nil
 	}

@@ -23,9 +23,9 @@ func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapsh
 	}
 	ctx, cancel := router.Bounded(access.With(ctx, nil))
 	defer cancel()
-	defer context.AfterFunc(s.n.ctx, cancel)()
+	defer context.AfterFunc(s.n.Ctx, cancel)()
 	reply, err := s.coordinator.Take(ctx, q.Spaces)
-	if s.n.ctx.Err() != nil {
+	if s.n.Ctx.Err() != nil {
 		return nil, &NotLeaderError{Group: group.Coordinator}
 	}
 	return reply, err
@@ -34,8 +34,8 @@ func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapsh
 // probe confirms that this member leads a group, and reports for how long no transaction across
 // partitions has been under way in it.
 func (s *snapshotServer) probe(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	reply := &snapshot.Reply{Member: string(s.n.name), Quiet: math.MaxInt64}
-	if state := s.n.control.State(); state.Formed() && !slices.Contains(state.Table, GroupID(q.Group)) {
+	reply := &snapshot.Reply{Member: string(s.n.ID), Quiet: math.MaxInt64}
+	if state := s.n.Cluster.State(); state.Formed() && !slices.Contains(state.Table, GroupID(q.Group)) {
 		reply.Quiet = 0 // the caller's table is stale, and the group may be retired
 		return reply, nil
 	}

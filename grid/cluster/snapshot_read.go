@@ -61,7 +61,7 @@ func (s *snapshotServer) read(ctx context.Context, q *snapshot.Request) (*snapsh
 	if lost != "" {
 		return &snapshot.Reply{Lost: lost}, nil
 	}
-	r := snapshotRead{Request: q, state: s.n.control.State(), spaces: cut.Spaces, captures: captures}
+	r := snapshotRead{Request: q, state: s.n.Cluster.State(), spaces: cut.Spaces, captures: captures}
 	var err error
 	switch q.Op {
 	case snapshot.OpDescribe:

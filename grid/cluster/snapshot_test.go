@@ -271,10 +271,10 @@ func TestStoresOfDifferentBackupsFormNoCluster(t *testing.T) {
 		}
 		g.start("a", "b", "c")
 		g.eventually("the reason is reported", func() bool {
-			why := g.nodes["a"].unformed.Load()
-			return g.nodes["a"].control.State().Formed() || why != nil && strings.Contains(*why, "member a has monday, and member c has tuesday")
+			why := g.nodes["a"].Unformed.Load()
+			return g.nodes["a"].Cluster.State().Formed() || why != nil && strings.Contains(*why, "member a has monday, and member c has tuesday")
 		})
-		if g.nodes["a"].control.State().Formed() {
+		if g.nodes["a"].Cluster.State().Formed() {
 			t.Fatal("the cluster has formed")
 		}
 		if err := g.stores["c"].Bind(t.Context(), StoredGrid{Cluster: ClusterID{1}, Count: 3, Level: space.NewestLevel, Moment: "monday"}); err != nil {

@@ -16,7 +16,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 	if n.refuseSealed() != nil {
 		return lookups
 	}
-	state := n.control.State()
+	state := n.Cluster.State()
 	var current *groupReplica // the last one that has caught up
 	for _, l := range lookups {
 		h := n.replicaOf(state.Table[l.Partition])
@@ -52,7 +52,7 @@ func (h *groupReplica) readUnconfirmed(get *Get, found *Found) bool {
 type commitNotices struct{ n *localNode }
 
 func (c commitNotices) Wanted(g GroupID) bool {
-	return c.n.replicaOf(g) != nil && c.n.control.State().Level >= space.LevelOnePhase
+	return c.n.replicaOf(g) != nil && c.n.Cluster.State().Level >= space.LevelOnePhase
 }
 
 func (c commitNotices) Append(dst []byte, g GroupID) []byte {

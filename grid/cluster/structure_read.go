@@ -173,7 +173,7 @@ func (h *groupReplica) awaitStructure(ctx context.Context, p *group.Hosted, get 
 }
 
 func (n *localNode) Elements(id space.ID, key []byte, version space.Seq) *structure.Structure {
-	state := n.control.State()
+	state := n.Cluster.State()
 	partition := state.PartitionOf(id, key)
 	if h := n.replicaOf(state.Table[partition]); h != nil {
 		if p := h.FSM.Partition(partition); p != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -85,14 +86,14 @@ type surveyCollector struct{ n *localNode }
 func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n
 	own := &memberSurvey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.copyThrottle.received.Load()}
-	own.Stopping, own.Deploying = n.dismissal.stopping.Load(), deploying(&n.cfg)
-	if term, leads := n.cgroup.Leading(); leads {
+	own.Stopping, own.Deploying = n.dismissal.stopping.Load(), n.ext.deploying()
+	if term, leads := n.ControlRaft.Leading(); leads {
 		led := groupSurvey{Term: term}
-		led.addVoters(n.cgroup, n.controlID)
+		led.addVoters(n.ControlRaft, n.ControlID)
 		own.Leads[ControlGroup] = led
 	}
-	for _, g := range n.control.State().Groups {
-		if r, ok := g.Replica(n.name); ok && r.Role == Learner {
+	for _, g := range n.Cluster.State().Groups {
+		if r, ok := g.Replica(n.ID); ok && r.Role == Learner {
 			own.Snapshots[g.ID] = n.copyThrottle.snapshots[g.ID].view()
 		}
 		h, l, err := n.leading(g.ID)
@@ -119,12 +120,12 @@ func (sv surveyCollector) all(ctx context.Context, s *State) surveys {
 	all := surveys{}
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
-	for _, id := range keptMembers(s) {
+	for _, id := range membership.KeptMembers(s) {
 		if control.IsAway(s, id) {
 			continue
 		}
 		wg.Go(func() {
-			if its, err := askMember[memberSurvey](ctx, sv.n, id, rpc.CallSurvey, nil); err == nil {
+			if its, err := membership.Ask[memberSurvey](ctx, sv.n.Member, id, rpc.CallSurvey, nil); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				all[id] = &its

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -27,19 +28,19 @@ type storeSweeper struct {
 
 func (sw *storeSweeper) run() {
 	n := sw.n
-	for n.sleep(sweepEvery, nil, nil); n.ctx.Err() == nil; n.sleep(sweepEvery, nil, nil) {
-		s := n.control.State()
-		if s.Level < space.LevelManaged || n.gossip == nil {
+	for n.Sleep(sweepEvery, nil, nil); n.Ctx.Err() == nil; n.Sleep(sweepEvery, nil, nil) {
+		s := n.Cluster.State()
+		if s.Level < space.LevelManaged || n.Gossip == nil {
 			continue
 		}
-		for _, p := range n.gossip.Members() {
+		for _, p := range n.Gossip.Members() {
 			if _, known := s.Member(p.Member); !known {
-				n.gossip.Forget(p.Member)
+				n.Gossip.Forget(p.Member)
 			}
 		}
-		if store, ok := n.cfg.Store.(sweptStore); ok && s.TableVersion != sw.table {
-			if err := sw.sweep(store); err != nil && n.ctx.Err() == nil {
-				n.log.Debug("the store is not swept yet", "err", err)
+		if store := n.ext.sweeper; store != nil && s.TableVersion != sw.table {
+			if err := sw.sweep(store); err != nil && n.Ctx.Err() == nil {
+				n.Log.Debug("the store is not swept yet", "err", err)
 			}
 		}
 	}
@@ -47,33 +48,33 @@ func (sw *storeSweeper) run() {
 
 func (sw *storeSweeper) sweep(store sweptStore) error {
 	n := sw.n
-	if err := n.agree(n.ctx); err != nil {
+	if err := n.Agree(n.Ctx); err != nil {
 		return err
 	}
-	s := n.control.State()
-	stored, err := n.stored(n.ctx)
-	if err != nil || stored.Cluster != s.Cluster || !allBegun(s) {
+	s := n.Cluster.State()
+	stored, err := n.Stored(n.Ctx)
+	if err != nil || stored.Cluster != s.Cluster || !membership.AllBegun(s) {
 		return err
 	}
 	before := sw.stray
 	sw.stray = map[space.PartitionID]bool{}
 	for _, p := range stored.Partitions {
 		g := &s.Groups[s.Table[p.ID]-1]
-		if _, mine := g.Replica(n.name); mine {
+		if _, mine := g.Replica(n.ID); mine {
 			continue
 		}
 		sw.stray[p.ID] = n.feeds.store.feeder(p.ID) == nil
 		lacking := func(r Replica) bool {
-			has, _ := storeReaches(n.ctx, n, r.Member, p.ID, p.Position.Seq)
+			has, _ := storeReaches(n.Ctx, n, r.Member, p.ID, p.Position.Seq)
 			return !has
 		}
 		if !before[p.ID] || slices.ContainsFunc(g.Replicas, lacking) {
 			continue
 		}
 		n.feeds.store.unfed(p.ID, func() {
-			if n.control.State().TableVersion == s.TableVersion {
+			if n.Cluster.State().TableVersion == s.TableVersion {
 				err = errors.Join(err, store.Forget(p.ID))
-				n.log.Info("the store forgets a partition that other members have", "partition", p.ID)
+				n.Log.Info("the store forgets a partition that other members have", "partition", p.ID)
 			}
 		})
 	}

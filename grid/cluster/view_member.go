@@ -27,8 +27,8 @@ func (n *localNode) Views() *view.Set { return n.views }
 
 func newMemberViews(n *localNode) *view.Set {
 	cfg := view.Config{
-		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.name),
-		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.log, NoRoom: n.eventualRefusal,
+		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.ID),
+		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.Log, NoRoom: n.eventualRefusal,
 	}
 	if n.cfg.Dir != "" {
 		cfg.Dir = recordfile.Dir{FS: n.cfg.Logs.FS, Path: filepath.Join(n.cfg.Dir, pendingDir)}
@@ -39,14 +39,14 @@ func newMemberViews(n *localNode) *view.Set {
 // memberViews implements view.Member. It has no state of its own.
 type memberViews struct{ n *localNode }
 
-func (m memberViews) Name() string { return string(m.n.name) }
+func (m memberViews) Name() string { return string(m.n.ID) }
 
 func (m memberViews) Wall() time.Time { return m.n.cfg.Wall() }
 
 func (m memberViews) Alive() []string {
-	s, names := m.n.control.State(), []string{m.Name()}
-	for _, p := range m.n.peers() {
-		if _, admitted := s.Member(p.Member); admitted && p.Member != m.n.name {
+	s, names := m.n.Cluster.State(), []string{m.Name()}
+	for _, p := range m.n.Peers() {
+		if _, admitted := s.Member(p.Member); admitted && p.Member != m.n.ID {
 			names = append(names, string(p.Member))
 		}
 	}
@@ -55,12 +55,12 @@ func (m memberViews) Alive() []string {
 }
 
 func (m memberViews) Changed() (state, gossip <-chan struct{}) {
-	return m.n.states.Changed(), m.n.peering.Changed()
+	return m.n.States.Changed(), m.n.Peering.Changed()
 }
 
 // Positions asks all groups concurrently. It fails while a partition is between two groups.
 func (m memberViews) Positions(ctx context.Context, flush bool) ([]view.Position, error) {
-	table := m.n.control.State().Table
+	table := m.n.Cluster.State().Table
 	all := make([]view.Position, len(table))
 	var mu sync.Mutex // guards all
 	asking, ctx := errgroup.WithContext(ctx)
@@ -143,7 +143,7 @@ func (h *groupReplica) flushCommit(ctx context.Context, l *leadership) {
 }
 
 func (m memberViews) Flush(ctx context.Context) {
-	for _, g := range m.n.control.State().Groups {
+	for _, g := range m.n.Cluster.State().Groups {
 		if h, l, err := m.n.leading(g.ID); err == nil {
 			h.flushCommit(ctx, l)
 		}
@@ -151,7 +151,7 @@ func (m memberViews) Flush(ctx context.Context) {
 }
 
 func (m memberViews) Leads(id space.PartitionID) (space.History, bool) {
-	if h := m.n.replicaOf(m.n.control.State().Table[id]); h != nil && h.serving() != nil {
+	if h := m.n.replicaOf(m.n.Cluster.State().Table[id]); h != nil && h.serving() != nil {
 		if p := h.FSM.Partition(id); p != nil {
 			return p.History(), true
 		}
@@ -161,7 +161,7 @@ func (m memberViews) Leads(id space.PartitionID) (space.History, bool) {
 
 // Commit proposes the commands of each group together, and the groups concurrently.
 func (m memberViews) Commit(ctx context.Context, def *space.Definition, proposals []view.Proposal) {
-	table, byGroup := m.n.control.State().Table, map[GroupID][]*view.Proposal{}
+	table, byGroup := m.n.Cluster.State().Table, map[GroupID][]*view.Proposal{}
 	for i := range proposals {
 		g := table[proposals[i].Partition]
 		byGroup[g] = append(byGroup[g], &proposals[i])

@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"cmp"
@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -33,37 +35,37 @@ const (
 // States of a member in an upgrade.
 const (
 	upgradeReady = "ready" // it supports the newest level
-	upgradeOlder = "older" // its program does not
+	UpgradeOlder = "older" // its program does not
 	upgradeAway  = "away"  // it is unreachable
 )
 
-// upgradeView is what Inspect("upgrade") shows.
-type upgradeView struct {
+// UpgradeView is what Inspect("upgrade") shows.
+type UpgradeView struct {
 	Agreed space.Level `json:"agreed"`
 	// Newest is the highest level that any member supports.
 	Newest  space.Level     `json:"newest"`
-	Members []upgradeMember `json:"members"`
+	Members []UpgradeMember `json:"members"`
 	// HeldBy lists the members that block the upgrade.
-	HeldBy []MemberID `json:"held_by"`
+	HeldBy []control.MemberID `json:"held_by"`
 
 	version uint64 // of the control state that Members was taken from
 }
 
-type upgradeMember struct {
-	Name    MemberID    `json:"name"`
-	Version string      `json:"version"` // of the program; empty if not reported
-	Level   space.Level `json:"level"`   // the highest that it supports
-	State   string      `json:"state"`
+type UpgradeMember struct {
+	Name    control.MemberID `json:"name"`
+	Version string           `json:"version"` // of the program; empty if not reported
+	Level   space.Level      `json:"level"`   // the highest that it supports
+	State   string           `json:"state"`
 }
 
 // reasons explains why the level cannot be raised.
-func (v *upgradeView) reasons() string {
+func (v *UpgradeView) reasons() string {
 	var why []string
 	for _, m := range v.Members {
 		switch m.State {
 		case upgradeAway:
 			why = append(why, fmt.Sprintf("member %s does not answer (start it, with an empty directory if its data is lost)", m.Name))
-		case upgradeOlder:
+		case UpgradeOlder:
 			why = append(why, fmt.Sprintf("the program of member %s knows levels up to %d (start it with the newer release)", m.Name, m.Level))
 		}
 	}
@@ -72,26 +74,36 @@ func (v *upgradeView) reasons() string {
 
 // levelUpgrader raises the cluster's level, and handles the related requests from other members.
 type levelUpgrader struct {
-	*nodeEnv
+	*Env
 
-	identity *memberIdentity
-	network  *peerServer
-	plane    *controlPlane
+	identity *Identity
+	network  *PeerServer
+	plane    *ControlPlane
 }
 
-func newLevelUpgrader(cp *controlPlane) levelUpgrader {
-	return levelUpgrader{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp}
+func newLevelUpgrader(cp *ControlPlane) levelUpgrader {
+	return levelUpgrader{Env: cp.Env, identity: cp.identity, network: cp.network, plane: cp}
+}
+
+// Upgrade asks every member for its level, and blocks for at most CallTime.
+func (cp *ControlPlane) Upgrade(ctx context.Context) *UpgradeView {
+	return newLevelUpgrader(cp).upgradeView(ctx)
+}
+
+// RaiseLevel raises the cluster to the newest level if every member supports it, and waits until all have persisted that.
+func (cp *ControlPlane) RaiseLevel(ctx context.Context, c *control.RaiseLevel) (control.Reply, error) {
+	return newLevelUpgrader(cp).raiseLevel(ctx, c)
 }
 
 // upgradeView asks every member that is not declared lost for its highest level. Gossip is not
 // reliable enough for an upgrade, because it may describe a member's previous run.
-func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
-	s := u.plane.control.State()
-	v := &upgradeView{
-		Agreed: s.Level, Newest: max(s.Level, u.newest()), Members: []upgradeMember{}, HeldBy: []MemberID{}, version: s.Version,
+func (u levelUpgrader) upgradeView(ctx context.Context) *UpgradeView {
+	s := u.plane.Cluster.State()
+	v := &UpgradeView{
+		Agreed: s.Level, Newest: max(s.Level, u.newest()), Members: []UpgradeMember{}, HeldBy: []control.MemberID{}, version: s.Version,
 	}
-	for _, id := range keptMembers(s) {
-		v.Members = append(v.Members, upgradeMember{Name: id})
+	for _, id := range KeptMembers(s) {
+		v.Members = append(v.Members, UpgradeMember{Name: id})
 	}
 	var wg sync.WaitGroup
 	for i := range v.Members {
@@ -106,7 +118,7 @@ func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 		if m.State == "" {
 			m.State = upgradeReady
 			if m.Level < v.Newest {
-				m.State = upgradeOlder
+				m.State = UpgradeOlder
 			}
 		}
 		if m.State != upgradeReady && v.Agreed < v.Newest {
@@ -117,30 +129,30 @@ func (u levelUpgrader) upgradeView(ctx context.Context) *upgradeView {
 }
 
 // askLevel fills in a member's version and level, or marks it as away.
-func (u levelUpgrader) askLevel(ctx context.Context, m *upgradeMember) {
-	if m.Name == u.identity.name {
+func (u levelUpgrader) askLevel(ctx context.Context, m *UpgradeMember) {
+	if m.Name == u.identity.ID {
 		m.Version, m.Level = u.version(), u.newest()
 		return
 	}
-	heard := u.network.peers()
-	if u.network.gossip != nil {
-		heard = u.network.gossip.Members() // includes the last metadata of unreachable members
+	heard := u.network.Peers()
+	if u.network.Gossip != nil {
+		heard = u.network.Gossip.Members() // includes the last metadata of unreachable members
 	}
 	for _, p := range heard {
 		if p.Member == m.Name {
 			m.Version, m.Level = p.Version, p.Newest
-			if (p.Status == Alive || p.Status == Suspect) && u.network.tooOld(&p) != nil {
+			if (p.Status == gossip.Alive || p.Status == gossip.Suspect) && u.network.tooOld(&p) != nil {
 				return
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+	ctx, cancel := context.WithTimeout(ctx, CallTime)
 	defer cancel()
 	answer, err := u.askVersion(ctx, m.Name, space.LevelFirst)
 	switch {
 	case err == nil:
 		m.Version, m.Level = answer.version, answer.newest
-	case rpc.Repeatable(err), errors.Is(err, ErrIndeterminate):
+	case rpc.Repeatable(err), errors.Is(err, rpc.ErrIndeterminate):
 		m.State = upgradeAway
 	default:
 		m.Version, m.Level = "", space.LevelFirst // it answered, but does not support the request
@@ -154,15 +166,15 @@ type versionInfo struct {
 }
 
 // askVersion asks a member to persist the level written, and then to report its versionInfo.
-func (u levelUpgrader) askVersion(ctx context.Context, to MemberID, written space.Level) (k versionInfo, err error) {
+func (u levelUpgrader) askVersion(ctx context.Context, to control.MemberID, written space.Level) (k versionInfo, err error) {
 	e := &codec.Encoder{}
 	e.Uint(uint64(written))
-	b, err := u.network.call(ctx, to, rpc.CallLevel, e.B)
+	b, err := u.network.Call(ctx, to, rpc.CallLevel, e.B)
 	if err != nil {
 		return k, err
 	}
 	d := &codec.Decoder{B: b} // later releases may append fields
-	k = versionInfo{version: d.String(MaxVersionBytes), newest: codec.Level(d)}
+	k = versionInfo{version: d.String(gossip.MaxVersionBytes), newest: codec.Level(d)}
 	return k, rpc.Damaged(d.Err)
 }
 
@@ -188,25 +200,25 @@ func (u levelUpgrader) persistLevel(ctx context.Context, level space.Level) erro
 		return nil
 	}
 	for {
-		changed := u.plane.states.Changed()
-		if u.plane.control.State().Level >= level {
-			return u.snapshotControl(ctx)
+		changed := u.plane.States.Changed()
+		if u.plane.Cluster.State().Level >= level {
+			return u.plane.SnapshotControl(ctx)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: this member has not heard of level %d yet", ErrUnavailable, level)
+			return fmt.Errorf("%w: this member has not heard of level %d yet", rpc.ErrUnavailable, level)
 		}
 	}
 }
 
-// snapshotControl takes a snapshot of the control group. It retries for up to sealTime, because raft refuses one
+// SnapshotControl takes a snapshot of the control group. It retries for up to sealTime, because raft refuses one
 // while a change of membership is not applied yet.
-func (u levelUpgrader) snapshotControl(ctx context.Context) error {
+func (cp *ControlPlane) SnapshotControl(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sealTime)
 	defer cancel()
 	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		if err := u.plane.cgroup.Snapshot(ctx); err == nil || !backoff.Pause(ctx, wait) {
+		if err := cp.ControlRaft.Snapshot(ctx); err == nil || !backoff.Pause(ctx, wait) {
 			return err
 		}
 	}
@@ -214,57 +226,57 @@ func (u levelUpgrader) snapshotControl(ctx context.Context) error {
 
 // raiseLevel raises the cluster to the newest level if every member supports it. It is idempotent.
 // It runs on the control group's leader, and other members forward the request there.
-func (u levelUpgrader) raiseLevel(ctx context.Context, c *RaiseLevel) (Reply, error) {
+func (u levelUpgrader) raiseLevel(ctx context.Context, c *control.RaiseLevel) (control.Reply, error) {
 	for range raiseTries {
 		v := u.upgradeView(ctx)
 		if len(v.HeldBy) > 0 {
-			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: v.reasons()}, nil
+			return control.Reply{Code: control.CodeNotUpgraded, Version: v.version, Detail: v.reasons()}, nil
 		}
-		if _, leads := u.plane.cgroup.Leading(); !leads {
+		if _, leads := u.plane.ControlRaft.Leading(); !leads {
 			return u.forwardToLeader(ctx, c)
 		}
-		if u.plane.compareControl(ctx); u.plane.controlDiffers() != "" {
-			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: u.plane.controlDiffers()}, nil
+		if u.plane.CompareControl(ctx); u.plane.ControlDiffers() != "" {
+			return control.Reply{Code: control.CodeNotUpgraded, Version: v.version, Detail: u.plane.ControlDiffers()}, nil
 		}
 		if why := u.standbysHoldBack(ctx, v); why != "" {
-			return Reply{Code: CodeNotUpgraded, Version: v.version, Detail: why}, nil
+			return control.Reply{Code: control.CodeNotUpgraded, Version: v.version, Detail: why}, nil
 		}
-		reply, err := u.plane.decide(ctx, &RaiseLevel{Level: v.Newest, Version: v.version})
+		reply, err := u.plane.Decide(ctx, &control.RaiseLevel{Level: v.Newest, Version: v.version})
 		if err != nil {
-			return Reply{}, err
+			return control.Reply{}, err
 		}
-		if reply.Code == OK {
+		if reply.Code == control.OK {
 			return u.persistLevelOnAll(ctx, v, reply)
 		}
-		if reply.Code != CodeConflict {
+		if reply.Code != control.CodeConflict {
 			return reply, nil
 		}
 	}
-	return Reply{}, fmt.Errorf("%w: the members keep changing", ErrUnavailable)
+	return control.Reply{}, fmt.Errorf("%w: the members keep changing", rpc.ErrUnavailable)
 }
 
 // forwardToLeader sends a command to the control group's leader, and waits until this member has
 // applied the result.
-func (u levelUpgrader) forwardToLeader(ctx context.Context, c Command) (Reply, error) {
-	var notLeader *NotLeaderError
+func (u levelUpgrader) forwardToLeader(ctx context.Context, c control.Command) (control.Reply, error) {
+	var notLeader *rpc.NotLeaderError
 	err := u.plane.controlNotLeader()
 	if !errors.As(err, &notLeader) || notLeader.Leader == "" {
-		return Reply{}, err
+		return control.Reply{}, err
 	}
-	b, err := u.network.call(ctx, notLeader.Leader, rpc.CallControl, EncodeCommand(c))
+	b, err := u.network.Call(ctx, notLeader.Leader, rpc.CallControl, control.EncodeCommand(c))
 	if err != nil {
-		return Reply{}, err
+		return control.Reply{}, err
 	}
-	reply, err := DecodeReply(b)
+	reply, err := control.DecodeReply(b)
 	if err != nil {
-		return Reply{}, rpc.Damaged(err)
+		return control.Reply{}, rpc.Damaged(err)
 	}
-	return reply, u.plane.reach(ctx, reply.Version)
+	return reply, u.plane.Reach(ctx, reply.Version)
 }
 
 // persistLevelOnAll waits until every member has persisted the level, so that an older program
 // cannot be started on its data.
-func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, reply Reply) (Reply, error) {
+func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *UpgradeView, reply control.Reply) (control.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, sealTime)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -273,7 +285,7 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 		wg.Go(func() {
 			id := v.Members[i].Name
 			var err error
-			if id == u.identity.name {
+			if id == u.identity.ID {
 				err = u.persistLevel(ctx, v.Newest)
 			} else {
 				u.awaitGossip(ctx, id)
@@ -286,7 +298,7 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 	}
 	wg.Wait()
 	if err := errors.Join(missing...); err != nil {
-		return Reply{Code: CodeNotUpgraded, Version: reply.Version, Detail: fmt.Sprintf(
+		return control.Reply{Code: control.CodeNotUpgraded, Version: reply.Version, Detail: fmt.Sprintf(
 			"the grid is at level %d, and has not written that down everywhere (finish the upgrade once more): %v", v.Newest, err)}, nil
 	}
 	return reply, nil
@@ -295,10 +307,10 @@ func (u levelUpgrader) persistLevelOnAll(ctx context.Context, v *upgradeView, re
 // awaitGossip blocks until gossip stops showing a member as too old, or ctx ends. A member that has
 // just restarted may have confirmed the level directly while gossip still describes its older
 // program.
-func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
+func (u levelUpgrader) awaitGossip(ctx context.Context, id control.MemberID) {
 	for {
-		peering := u.network.peering.Changed()
-		if !slices.ContainsFunc(u.network.peers(), func(p Peer) bool { return p.Member == id && u.network.tooOld(&p) != nil }) {
+		peering := u.network.Peering.Changed()
+		if !slices.ContainsFunc(u.network.Peers(), func(p gossip.Peer) bool { return p.Member == id && u.network.tooOld(&p) != nil }) {
 			return
 		}
 		select {
@@ -311,7 +323,7 @@ func (u levelUpgrader) awaitGossip(ctx context.Context, id MemberID) {
 
 // tooOld returns an error if a member must be excluded because its program does not support the
 // cluster's level.
-func (ps *peerServer) tooOld(p *Peer) error {
+func (ps *PeerServer) tooOld(p *gossip.Peer) error {
 	level := ps.state().Level
 	if p.Newest >= level {
 		return nil
@@ -322,29 +334,50 @@ func (ps *peerServer) tooOld(p *Peer) error {
 
 // memberBoot identifies one start of a member.
 type memberBoot struct {
-	member            MemberID
+	member            control.MemberID
 	incarnation, boot uint64
 }
 
 // logExcluded logs each excluded member once per start of that member. It runs until this member
 // closes.
-func (ps *peerServer) logExcluded() {
+func (ps *PeerServer) logExcluded() {
 	var told []memberBoot
-	for ps.ctx.Err() == nil {
-		peering := ps.peering.Changed()
+	for ps.Ctx.Err() == nil {
+		peering := ps.Peering.Changed()
 		var now []memberBoot
-		for _, p := range ps.peers() {
+		for _, p := range ps.Peers() {
 			if err := ps.tooOld(&p); err != nil {
 				l := memberBoot{p.Member, p.Incarnation, p.Boot}
 				if now = append(now, l); !slices.Contains(told, l) {
-					ps.log.Warn("a member is kept out", "err", err)
+					ps.Log.Warn("a member is kept out", "err", err)
 				}
 			}
 		}
 		told = now
 		select {
 		case <-peering:
-		case <-ps.ctx.Done():
+		case <-ps.Ctx.Done():
 		}
 	}
+}
+
+// standbysHoldBack returns why a level must not be raised yet, or "".
+func (u levelUpgrader) standbysHoldBack(ctx context.Context, v *UpgradeView) string {
+	if u.cfg.CheckLevel != nil && v.Agreed < v.Newest {
+		if err := u.cfg.CheckLevel(ctx, v.Newest); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
+}
+
+// KeptMembers returns the members whose stores count at a cold start.
+func KeptMembers(s *control.State) []control.MemberID {
+	var ids []control.MemberID
+	for i := range s.Members {
+		if s.Members[i].State != control.Lost {
+			ids = append(ids, s.Members[i].ID)
+		}
+	}
+	return ids
 }

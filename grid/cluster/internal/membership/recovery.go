@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/recovery"
@@ -19,18 +20,18 @@ import (
 // Every member must answer, with or without data. That proves that no majority goes on behind a network
 // partition, and that no newer store is left out.
 type recoveryCoordinator struct {
-	n          *localNode
-	stored     map[MemberID]StoredGrid
-	conditions map[MemberID]memberCondition
+	n          *Member
+	stored     map[control.MemberID]StoredGrid
+	conditions map[control.MemberID]memberCondition
 }
 
-// operateRecovery answers a request of Operate, if it is a recovery.Request.
-func (n *localNode) operateRecovery(ctx context.Context, request []byte) (answer []byte, handled bool, err error) {
+// OperateRecovery answers a request of Operate, if it is a recovery.Request.
+func (n *Member) OperateRecovery(ctx context.Context, request []byte) (answer []byte, handled bool, err error) {
 	var q recovery.Request
 	if json.Unmarshal(request, &q) != nil || q.Do != recovery.Do {
 		return nil, false, nil //nolint:nilerr // it is another kind of request
 	}
-	c := &recoveryCoordinator{n: n, stored: map[MemberID]StoredGrid{}, conditions: map[MemberID]memberCondition{}}
+	c := &recoveryCoordinator{n: n, stored: map[control.MemberID]StoredGrid{}, conditions: map[control.MemberID]memberCondition{}}
 	plan, err := c.plan(ctx)
 	if err == nil && q.AcceptLoss {
 		err, plan.Started = c.start(ctx), true
@@ -49,18 +50,18 @@ func refuseRecovery(hint, format string, args ...any) error {
 // plan surveys the members, and fails unless a recovery is both needed and possible.
 func (c *recoveryCoordinator) plan(ctx context.Context) (plan recovery.Plan, err error) {
 	if c.n.blank() {
-		return plan, refuseRecovery("run this on a member that still has its data; spacegrid doctor names one", "member %s is not part of a cluster", c.n.name)
+		return plan, refuseRecovery("run this on a member that still has its data; spacegrid doctor names one", "member %s is not part of a cluster", c.n.ID)
 	}
 	if err := c.survey(ctx); err != nil {
 		return plan, err
 	}
-	var led []GroupID
+	var led []control.GroupID
 	for _, has := range c.conditions {
 		led = append(led, has.Led...)
 	}
-	plan.Emptied = c.n.emptiedVoters(led, func(g GroupID, voter Replica) bool {
+	plan.Emptied = c.n.emptiedVoters(led, func(g control.GroupID, voter control.Replica) bool {
 		has, answered := c.conditions[voter.Member]
-		if g == ControlGroup {
+		if g == control.ControlGroup {
 			return answered && has.Control != voter.Incarnation
 		}
 		return answered && has.Incarnation != voter.Incarnation
@@ -68,7 +69,7 @@ func (c *recoveryCoordinator) plan(ctx context.Context) (plan recovery.Plan, err
 	if len(plan.Emptied) == 0 {
 		return plan, refuseRecovery("the cluster repairs itself; spacegrid doctor shows what it waits for", "every group still has a majority of its replicas")
 	}
-	plan.Partitions = len(c.n.control.State().Table)
+	plan.Partitions = len(c.n.Cluster.State().Table)
 	kept := map[int]bool{}
 	for _, m := range sortedKeys(c.stored) {
 		for _, p := range c.stored[m].Partitions {
@@ -89,17 +90,17 @@ func (c *recoveryCoordinator) plan(ctx context.Context) (plan recovery.Plan, err
 // survey asks every member of the cluster for its condition and its store. As in a cold start, the newest
 // store says who the members are: without a leader, a restarted member has only an old control state.
 func (c *recoveryCoordinator) survey(ctx context.Context) error {
-	s := c.n.control.State()
-	members, version := keptMembers(s), s.Version
+	s := c.n.Cluster.State()
+	members, version := KeptMembers(s), s.Version
 	for {
-		i := slices.IndexFunc(members, func(m MemberID) bool { return c.conditions[m].Incarnation == 0 })
+		i := slices.IndexFunc(members, func(m control.MemberID) bool { return c.conditions[m].Incarnation == 0 })
 		if i < 0 {
 			return nil
 		}
 		// This member comes first, because its store may show that others have left since.
 		m := members[i]
 		if len(c.conditions) == 0 {
-			m = c.n.name
+			m = c.n.ID
 		}
 		if err := c.surveyMember(ctx, m); err != nil {
 			return err
@@ -110,8 +111,8 @@ func (c *recoveryCoordinator) survey(ctx context.Context) error {
 	}
 }
 
-func (c *recoveryCoordinator) surveyMember(ctx context.Context, m MemberID) error {
-	has, err := askMember[memberCondition](ctx, c.n, m, rpc.CallCondition, nil)
+func (c *recoveryCoordinator) surveyMember(ctx context.Context, m control.MemberID) error {
+	has, err := Ask[memberCondition](ctx, c.n, m, rpc.CallCondition, nil)
 	switch {
 	case errors.Is(err, space.ErrInvalid):
 		return refuseRecovery("start it with this release", "member %s runs a release that cannot recover in place", m)
@@ -121,7 +122,7 @@ func (c *recoveryCoordinator) surveyMember(ctx context.Context, m MemberID) erro
 	case !has.Blank && !has.Store:
 		return refuseRecovery("to start again without that data, restart all members", "member %s has no data directory, and so no store to start from", m)
 	}
-	store, err := c.n.storedOf(ctx, m)
+	store, err := c.n.StoredOf(ctx, m)
 	if err != nil {
 		return refuseRecovery("repair that store, or start the member with an empty data directory", "the store of member %s cannot be used: %v", m, err)
 	}
@@ -133,7 +134,7 @@ func (c *recoveryCoordinator) surveyMember(ctx context.Context, m MemberID) erro
 // otherwise form a new, empty cluster.
 func (c *recoveryCoordinator) start(ctx context.Context) error {
 	order := recoveryOrder{Members: sortedKeys(c.conditions)}
-	for _, p := range c.n.peers() {
+	for _, p := range c.n.Peers() {
 		order.Gossip = append(order.Gossip, p.Gossip)
 	}
 	ctx = context.WithoutCancel(ctx) // a client that hangs up must not leave it half done
@@ -145,7 +146,7 @@ func (c *recoveryCoordinator) start(ctx context.Context) error {
 				continue
 			}
 			asking.Go(func() {
-				if _, err := askMember[bool](ctx, c.n, m, rpc.CallRecover, order); err != nil {
+				if _, err := Ask[bool](ctx, c.n, m, rpc.CallRecover, order); err != nil {
 					failed[i] = fmt.Errorf("member %s: %w", m, err)
 				}
 			})

@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"cmp"
@@ -10,7 +10,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -28,20 +30,20 @@ const (
 	// foundTime is the timeout of one attempt to form a cluster, which includes querying every
 	// member's store.
 	foundTime = 30 * time.Second
-	// sayAgain is how often an unchanged reason for not forming a cluster is logged again.
-	sayAgain = 30 * time.Second
+	// SayAgain is how often an unchanged reason for not forming a cluster is logged again.
+	SayAgain = 30 * time.Second
 )
 
 // bootstrapVote is a member's time-limited vote for the member that may form the cluster. When
 // several candidates compete, it supports only one of them at a time.
 type bootstrapVote struct {
 	mu    sync.Mutex
-	to    MemberID
+	to    control.MemberID
 	until time.Time
 }
 
 // grant votes for a candidate, unless an unexpired vote went to another one.
-func (c *bootstrapVote) grant(to MemberID) bool {
+func (c *bootstrapVote) grant(to control.MemberID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -53,11 +55,11 @@ func (c *bootstrapVote) grant(to MemberID) bool {
 }
 
 // blank reports whether this member has never been part of a cluster.
-func (cp *controlPlane) blank() bool {
-	if cp.control.State().Formed() {
+func (cp *ControlPlane) blank() bool {
+	if cp.Cluster.State().Formed() {
 		return false
 	}
-	empty, err := cp.cgroup.Empty()
+	empty, err := cp.ControlRaft.Empty()
 	return err == nil && empty
 }
 
@@ -67,10 +69,10 @@ type logThrottle struct {
 	at   time.Time
 }
 
-// due reports whether text should be logged, because it differs from the last message or sayAgain
+// due reports whether text should be logged, because it differs from the last message or SayAgain
 // has passed. If so, it records text as logged.
 func (n *logThrottle) due(text string, now time.Time) bool {
-	if text == n.text && now.Sub(n.at) < sayAgain {
+	if text == n.text && now.Sub(n.at) < SayAgain {
 		return false
 	}
 	n.text, n.at = text, now
@@ -80,30 +82,30 @@ func (n *logThrottle) due(text string, now time.Time) bool {
 // bootstrapper forms a new cluster, or waits for the member to be admitted to an existing one. It
 // runs on one goroutine.
 type bootstrapper struct {
-	*nodeEnv
+	*Env
 
-	identity *memberIdentity
-	network  *peerServer
-	plane    *controlPlane
+	identity *Identity
+	network  *PeerServer
+	plane    *ControlPlane
 	waiting  *admissionWait
 }
 
-func newBootstrapper(cp *controlPlane) bootstrapper {
-	return bootstrapper{nodeEnv: cp.nodeEnv, identity: cp.identity, network: cp.network, plane: cp, waiting: &admissionWait{}}
+func newBootstrapper(cp *ControlPlane) bootstrapper {
+	return bootstrapper{Env: cp.Env, identity: cp.identity, network: cp.network, plane: cp, waiting: &admissionWait{}}
 }
 
 // run loops until this member is part of a cluster, and then updates its gossip metadata to say so.
 func (f bootstrapper) run() {
 	var why logThrottle
-	for f.ctx.Err() == nil && !f.plane.control.State().Formed() {
-		states, peering := f.plane.states.Changed(), f.network.peering.Changed()
+	for f.Ctx.Err() == nil && !f.plane.Cluster.State().Formed() {
+		states, peering := f.plane.States.Changed(), f.network.Peering.Changed()
 		wait := foundEvery
 		if f.plane.blank() {
-			ctx, cancel := context.WithTimeout(f.ctx, foundTime)
-			if err := f.bootstrap(ctx); err != nil && f.ctx.Err() == nil {
-				f.plane.unformed.Store(new(err.Error()))
+			ctx, cancel := context.WithTimeout(f.Ctx, foundTime)
+			if err := f.bootstrap(ctx); err != nil && f.Ctx.Err() == nil {
+				f.plane.Unformed.Store(new(err.Error()))
 				if why.due(err.Error(), time.Now()) {
-					f.log.Info("not forming a cluster yet", "reason", err)
+					f.Log.Info("not forming a cluster yet", "reason", err)
 				}
 				if errors.Is(err, errIncomplete) || errors.Is(err, errMoments) {
 					wait = incompleteEvery
@@ -111,22 +113,22 @@ func (f bootstrapper) run() {
 			}
 			cancel()
 		}
-		f.sleep(wait, states, peering)
+		f.Sleep(wait, states, peering)
 	}
-	if f.network.gossip == nil {
+	if f.network.Gossip == nil {
 		return
 	}
 	// The metadata includes the cluster id once the level allows it.
-	for told := (Meta{}); told.Cluster.IsZero() && f.ctx.Err() == nil; {
-		states := f.plane.states.Changed()
+	for told := (gossip.Meta{}); told.Cluster.IsZero() && f.Ctx.Err() == nil; {
+		states := f.plane.States.Changed()
 		meta := f.network.describe()
 		if meta == told {
-			f.sleep(time.Hour, states, nil)
+			f.Sleep(time.Hour, states, nil)
 			continue
 		}
 		told = meta
-		if err := f.network.announce(); err != nil && f.ctx.Err() == nil {
-			f.log.Warn("others are not told that this member is part of the cluster", "err", err)
+		if err := f.network.Announce(); err != nil && f.Ctx.Err() == nil {
+			f.Log.Warn("others are not told that this member is part of the cluster", "err", err)
 		}
 	}
 }
@@ -135,40 +137,40 @@ func (f bootstrapper) run() {
 // least Expect are present, this member has the lowest name, all vote for it, and no member is
 // missing from a previous cluster that their stores record. The error names the unmet condition.
 func (f bootstrapper) bootstrap(ctx context.Context) error {
-	if err := f.identity.checkLostLogs(); err != nil {
+	if err := f.identity.CheckLostLogs(); err != nil {
 		return err
 	}
-	if f.network.gossip != nil && len(f.cfg.Seeds) > 0 {
+	if f.network.Gossip != nil && len(f.cfg.Seeds) > 0 {
 		select {
-		case <-f.network.gossip.Joined():
+		case <-f.network.Gossip.Joined():
 		default:
 			return fmt.Errorf("no seed has answered")
 		}
 	}
-	peers := f.network.peers()
+	peers := f.network.Peers()
 	for _, p := range peers {
-		if p.Flags&FlagAdmitted != 0 {
+		if p.Flags&gossip.FlagAdmitted != 0 {
 			return f.waiting.explain(ctx, f.network, p.Member)
 		}
 	}
 	if err := f.plane.disk.checkPresent(peers); err != nil {
 		return err
 	}
-	if slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.name {
+	if slices.MinFunc(peers, func(a, b gossip.Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.ID {
 		return fmt.Errorf("another member is to form the cluster")
 	}
-	form := &Form{
+	form := &control.Form{
 		Partitions: f.cfg.Partitions, Copies: f.cfg.Copies, Groups: f.cfg.Groups, Durability: f.cfg.Durability,
 	}
-	roll := knownMembers{there: map[MemberID]bool{}}
+	roll := knownMembers{there: map[control.MemberID]bool{}}
 	level := space.LevelFirst // of the previous cluster, according to the stores
 	var err error
 	if form.Members, err = f.collectVotes(ctx, peers); err != nil {
 		return err
 	}
-	stored := map[MemberID]StoredGrid{}
+	stored := map[control.MemberID]StoredGrid{}
 	for _, p := range peers {
-		grid, err := f.network.storedOf(ctx, p.Member)
+		grid, err := f.network.StoredOf(ctx, p.Member)
 		if err != nil {
 			return fmt.Errorf("store of member %s: %w", p.Member, err)
 		}
@@ -190,9 +192,9 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		return err
 	}
 	if absent := roll.absent(); len(absent) > 0 {
-		f.log.Warn("forming the cluster again without some of its members; data that only they hold is lost", "absent", absent)
+		f.Log.Warn("forming the cluster again without some of its members; data that only they hold is lost", "absent", absent)
 	}
-	warnOfMixedStores(stored, f.log)
+	warnOfMixedStores(stored, f.Log)
 	// The votes may have expired while the stores were read.
 	again, err := f.collectVotes(ctx, peers)
 	if err != nil {
@@ -205,24 +207,24 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		rand.Read(form.Cluster[:])
 		level, roll.settings = newestOfAll(peers), control.DefaultSettings()
 	}
-	form.Partitions = cmp.Or(form.Partitions, PartitionsFor(len(form.Members)))
+	form.Partitions = cmp.Or(form.Partitions, control.PartitionsFor(len(form.Members)))
 	return f.bootstrapWith(ctx, form, level, &roll)
 }
 
 // newestOfAll returns the highest level that all peers support. A new cluster starts at that level,
 // because it has no data that an older release would need to read.
-func newestOfAll(peers []Peer) space.Level {
-	return slices.MinFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Newest, b.Newest) }).Newest
+func newestOfAll(peers []gossip.Peer) space.Level {
+	return slices.MinFunc(peers, func(a, b gossip.Peer) int { return cmp.Compare(a.Newest, b.Newest) }).Newest
 }
 
 // collectVotes asks every peer to vote for this member, and returns the records to admit them with.
 // The vote must be unanimous.
-func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member, error) {
-	var members []Member
+func (f bootstrapper) collectVotes(ctx context.Context, peers []gossip.Peer) ([]control.Member, error) {
+	var members []control.Member
 	for _, p := range peers {
-		answer, err := f.plane.probe(ctx, p.Member, probeRequest{Founder: f.identity.name})
+		answer, err := f.plane.probe(ctx, p.Member, probeRequest{Founder: f.identity.ID})
 		switch {
-		case errors.Is(err, ErrIndeterminate): // a member gossips before it serves; the next attempt retries
+		case errors.Is(err, rpc.ErrIndeterminate): // a member gossips before it serves; the next attempt retries
 			return nil, fmt.Errorf("member %s does not answer yet", p.Member)
 		case err != nil:
 			return nil, fmt.Errorf("member %s: %w", p.Member, err)
@@ -237,7 +239,7 @@ func (f bootstrapper) collectVotes(ctx context.Context, peers []Peer) ([]Member,
 }
 
 // recall merges a store's metadata about its previous cluster into c.
-func recall(c *Form, m MemberID, g *StoredGrid) error {
+func recall(c *control.Form, m control.MemberID, g *StoredGrid) error {
 	if g.Cluster.IsZero() {
 		return nil
 	}
@@ -258,17 +260,17 @@ var errIncomplete = errors.New("cluster: members are missing")
 // of them are present.
 type knownMembers struct {
 	version uint64
-	members []MemberID
+	members []control.MemberID
 	access  string // the users of a secured grid
-	readers []Reader
-	there   map[MemberID]bool
+	readers []control.Reader
+	there   map[control.MemberID]bool
 
 	settings string // see State.Settings
 }
 
 // markPresent records that a member and its store are present. The store's original owner counts as
 // present too, even if another member has the store now.
-func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
+func (r *knownMembers) markPresent(m control.MemberID, g *StoredGrid) {
 	r.there[m] = true
 	if g.Cluster.IsZero() {
 		return
@@ -281,8 +283,8 @@ func (r *knownMembers) markPresent(m MemberID, g *StoredGrid) {
 }
 
 // absent returns the known members that are not present.
-func (r *knownMembers) absent() []MemberID {
-	return slices.DeleteFunc(slices.Clone(r.members), func(m MemberID) bool { return r.there[m] })
+func (r *knownMembers) absent() []control.MemberID {
+	return slices.DeleteFunc(slices.Clone(r.members), func(m control.MemberID) bool { return r.there[m] })
 }
 
 // complete returns an error if too few members are present for a cold start. An absent member's
@@ -302,12 +304,12 @@ func (r *knownMembers) complete(acceptLoss bool) error {
 }
 
 // bootstrapWith builds the initial control state and bootstraps the control group with it.
-func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space.Level, roll *knownMembers) error {
-	commands := []Command{form}
+func (f bootstrapper) bootstrapWith(ctx context.Context, form *control.Form, level space.Level, roll *knownMembers) error {
+	commands := []control.Command{form}
 	if len(form.Spaces) == 0 {
-		commands = append(commands, &CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
+		commands = append(commands, &control.CreateSpace{Definition: space.Definition{Name: DefaultSpace, Shape: space.ShapeAny}})
 	}
-	commands = append(commands, &SetSink{Name: control.StoreSinkName, Required: f.cfg.Store != nil})
+	commands = append(commands, &control.SetSink{Name: control.StoreSinkName, Required: f.cfg.Store != nil})
 	first, err := control.FirstState(commands, level)
 	if err != nil {
 		return err
@@ -322,9 +324,9 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	// Another member may have formed a cluster first. State that its control group has applied here
 	// must not be overwritten, either now or by the rollback below.
 	var put bool
-	err = f.plane.cgroup.Inspect(ctx, func() {
-		if before := f.plane.control.State(); !before.Formed() {
-			put = control.SwapState(f.plane.control, before, first)
+	err = f.plane.ControlRaft.Inspect(ctx, func() {
+		if before := f.plane.Cluster.State(); !before.Formed() {
+			put = control.SwapState(f.plane.Cluster, before, first)
 		}
 	})
 	switch {
@@ -333,11 +335,27 @@ func (f bootstrapper) bootstrapWith(ctx context.Context, form *Form, level space
 	case !put:
 		return errors.New("cluster: this member has become part of a cluster meanwhile")
 	}
-	if err := f.plane.cgroup.Found(); err != nil {
-		control.SwapState(f.plane.control, first, &State{})
+	if err := f.plane.ControlRaft.Found(); err != nil {
+		control.SwapState(f.plane.Cluster, first, &control.State{})
 		return fmt.Errorf("cluster: found the control group: %w", err)
 	}
-	f.plane.states.Notify()
-	f.log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
+	f.plane.States.Notify()
+	f.Log.Info("has formed the cluster", "cluster", form.Cluster.String(), "members", len(form.Members))
 	return nil
+}
+
+// errRestored makes the bootstrapper read the stores again.
+var errRestored = errors.New("the backup has been restored; the cluster is formed from it next")
+
+// restoreIfEmpty fills the founder's store from its backup, if no member has data. The others then load
+// their partitions from that store, as in any cold start. It returns nil if there is nothing to restore.
+func (f bootstrapper) restoreIfEmpty(form *control.Form) error {
+	if f.cfg.Restore == nil || !form.Cluster.IsZero() {
+		return nil
+	}
+	f.plane.Unformed.Store(new("this member is restoring a backup"))
+	if err := f.cfg.Restore(f.Ctx); err != nil {
+		return err
+	}
+	return errRestored
 }

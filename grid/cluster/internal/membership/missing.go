@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -15,16 +16,16 @@ const maxMissingNamed = 8
 // errMissing postpones a group's bootstrap until a store has its partitions.
 var errMissing = errors.New("cluster: partitions are missing")
 
-// allBegun reports whether every partition of the grid has served. From then on, a partition that
+// AllBegun reports whether every partition of the grid has served. From then on, a partition that
 // no store has is lost rather than new.
-func allBegun(s *State) bool {
-	return s.Formed() && !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Stage != Serving })
+func AllBegun(s *control.State) bool {
+	return s.Formed() && !slices.ContainsFunc(s.Groups, func(g control.Group) bool { return g.Stage != control.Serving })
 }
 
 // missing returns the partitions that would start empty although they existed before. They existed
 // if the group has served, or if a store records that all groups have.
-func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []space.PartitionID {
-	had := group.Stage == Serving
+func missing(group *control.Group, from []control.Source, stored map[control.MemberID]StoredGrid) []space.PartitionID {
+	had := group.Stage == control.Serving
 	for _, grid := range stored {
 		had = had || grid.Begun
 	}
@@ -33,7 +34,7 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 	}
 	var ps []space.PartitionID
 	for i := range from {
-		if from[i].Kind == FromNothing {
+		if from[i].Kind == control.FromNothing {
 			ps = append(ps, from[i].Partition)
 		}
 	}
@@ -42,7 +43,7 @@ func missing(group *Group, from []Source, stored map[MemberID]StoredGrid) []spac
 
 // sources chooses the sources that a group bootstraps from. It fails with errMissing if a partition
 // is lost and the operator has not accepted the loss.
-func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]StoredGrid) ([]Source, error) {
+func (g *controlReconciler) sources(s *control.State, group *control.Group, stored map[control.MemberID]StoredGrid) ([]control.Source, error) {
 	if err := checkMoments(stored); err != nil {
 		return nil, fmt.Errorf("%w: %w", errMissing, err)
 	}
@@ -51,8 +52,8 @@ func (g *controlReconciler) sources(s *State, group *Group, stored map[MemberID]
 	if g.cfg.Store == nil || len(lost) == 0 { // without stores, no data outlives its group
 		return from, nil
 	}
-	if g.plane.disk.acceptsLoss() {
-		g.log.Warn("partitions begin empty, since no store has them; what they held is lost", "group", group.ID, "partitions", nameSome(lost))
+	if g.plane.disk.AcceptsLoss() {
+		g.Log.Warn("partitions begin empty, since no store has them; what they held is lost", "group", group.ID, "partitions", nameSome(lost))
 		return from, nil
 	}
 	return nil, fmt.Errorf("%w: the grid had partitions %s of group %d, and no store of a member has them: bring back the stores that do, "+
@@ -78,11 +79,11 @@ func nameSome(ps []space.PartitionID) string {
 // change.
 func (g *controlReconciler) reportMissing(err error) {
 	if err == nil {
-		g.plane.missing.Store(nil)
+		g.plane.Missing.Store(nil)
 		return
 	}
 	text := err.Error()
-	if before := g.plane.missing.Swap(&text); before == nil || *before != text {
-		g.log.Warn("a part of the grid does not start", "err", err)
+	if before := g.plane.Missing.Swap(&text); before == nil || *before != text {
+		g.Log.Warn("a part of the grid does not start", "err", err)
 	}
 }

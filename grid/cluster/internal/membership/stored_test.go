@@ -1,10 +1,11 @@
-package cluster
+package membership
 
 import (
 	"encoding/hex"
 	"strings"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -20,12 +21,12 @@ func TestStoredGridOfTheFirstRelease(t *testing.T) {
 		want = "0100000000000000000000000000000007026d3102026d31026d3202011d010173810269648080c58bc6d1010101016901016600000000" +
 			"0000000a0302010573746f72650102027067010101050000000000000000000000000000000802c601000104"
 	)
-	c := NewControl()
+	c := control.NewControl()
 	if err := c.Restore(hex.NewDecoder(strings.NewReader(state))); err != nil {
 		t.Fatal(err)
 	}
 	got := encodeStored(&StoredGrid{
-		Cluster: ClusterID{1}, Version: 7, Owner: "m1", Members: []MemberID{"m1", "m2"}, Count: 2, Begun: true,
+		Cluster: control.ClusterID{1}, Version: 7, Owner: "m1", Members: []control.MemberID{"m1", "m2"}, Count: 2, Begun: true,
 		Spaces: c.State().Spaces, LastSpace: 3, Sinks: c.State().Sinks,
 		Partitions: []StoredPartition{{ID: 1, Position: space.Position{History: space.History{5}, Seq: 8}, Epoch: 2, Clock: 99, Unfinished: 4}},
 	})

@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"encoding/binary"
@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 )
 
@@ -20,18 +22,18 @@ var ErrDamaged = errors.New("cluster: damaged data")
 // complete.
 var ErrStoreLost = errors.New("cluster: the store was set aside as damaged and is not rebuilt yet")
 
-// memberStorage owns the raft logs and the metadata records in the member's data directory, and
+// Storage owns the raft logs and the metadata records in the member's data directory, and
 // handles damage to them.
-type memberStorage struct {
-	*nodeEnv
+type Storage struct {
+	*Env
 
-	storage  *replica.LogStorage           // nil without a data directory
+	Logs     *replica.LogStorage           // nil without a data directory
 	recovery atomic.Pointer[recoveryOrder] // nil unless the member takes part in a recovery
 }
 
 // openStorage verifies and opens the logs and snapshots. If they are damaged, it moves them aside,
 // and the member starts empty and copies its state from the others.
-func (m *memberStorage) openStorage() error {
+func (m *Storage) openStorage() error {
 	if m.cfg.Dir == "" {
 		return nil
 	}
@@ -45,93 +47,101 @@ func (m *memberStorage) openStorage() error {
 	return m.resumeRecovery()
 }
 
-// logs returns the configuration of the log storage.
-func (m *memberStorage) logs() replica.LogStorageConfig {
+// LogConfig returns the configuration of the log storage.
+func (m *Storage) LogConfig() replica.LogStorageConfig {
 	cfg := m.cfg.Logs
 	cfg.Dir = filepath.Join(m.cfg.Dir, "log")
 	if cfg.Logger == nil {
-		cfg.Logger = m.log
+		cfg.Logger = m.Log
 	}
 	return cfg
 }
 
 // openLogs opens the logs, and fails if they or the snapshots are damaged.
-func (m *memberStorage) openLogs() (err error) {
-	m.storage, err = replica.OpenCheckedLogStorage(m.logs(), m.snapshotRoot(), metaName)
+func (m *Storage) openLogs() (err error) {
+	m.Logs, err = replica.OpenCheckedLogStorage(m.LogConfig(), m.snapshotRoot(), metaName)
 	return err
 }
 
 // resetDamaged moves the damaged logs aside and opens empty ones. It refuses unless there are peers
 // to recover from, or AcceptLoss allows losing what neither they nor the store have.
-func (m *memberStorage) resetDamaged(damage error) error {
+func (m *Storage) resetDamaged(damage error) error {
 	if !m.hasPeers() && !m.cfg.AcceptLoss {
 		return fmt.Errorf("%w: %s: %w: no other member is known to copy its data from: restore the directory from a backup, or name other members to join, "+
 			"or accept the loss of what the store has not got (AcceptLoss, --accept-loss)", ErrDamaged, m.cfg.Dir, damage)
 	}
-	aside, err := replica.SetAside(m.logs(), m.cfg.Dir)
+	aside, err := replica.SetAside(m.LogConfig(), m.cfg.Dir)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w: %w", ErrDamaged, m.cfg.Dir, damage, err)
 	}
-	m.log.Error("the member's logs are damaged; they are set aside, and it takes its content from the others", "folder", m.cfg.Dir, "aside", aside, "err", damage)
+	m.Log.Error("the member's logs are damaged; they are set aside, and it takes its content from the others", "folder", m.cfg.Dir, "aside", aside, "err", damage)
 	return m.openLogs()
 }
 
 // hasPeers reports whether the member belongs to a cluster of several, judging by its configuration
 // and its store, since its logs are unreadable.
-func (m *memberStorage) hasPeers() bool {
+func (m *Storage) hasPeers() bool {
 	if m.cfg.Listen == "" {
 		return false
 	}
 	if len(m.cfg.Seeds) > 0 || m.cfg.Expect > 1 {
 		return true
 	}
-	grid, err := m.stored(m.ctx)
-	return err == nil && slices.ContainsFunc(grid.Members, func(m MemberID) bool { return m != grid.Owner })
+	grid, err := m.Stored(m.Ctx)
+	return err == nil && slices.ContainsFunc(grid.Members, func(m control.MemberID) bool { return m != grid.Owner })
 }
 
-// damaged handles an error from reading logs or snapshots. If it indicates damage, the storage is
+// Damaged handles an error from reading logs or snapshots. If it indicates damage, the storage is
 // marked so that the next start moves it aside, and everything that depends on it stops. Other
 // errors are returned unchanged.
-func (m *memberStorage) damaged(err error) error {
-	if m.storage == nil || !replica.IsDamage(err) && !errors.Is(err, ErrStoreMoved) {
+func (m *Storage) Damaged(err error) error {
+	if m.Logs == nil || !replica.IsDamage(err) && !errors.Is(err, group.ErrStoreMoved) {
 		return err
 	}
-	return errors.Join(err, m.storage.Damaged(err))
+	return errors.Join(err, m.Logs.Damaged(err))
 }
 
-func (m *memberStorage) snapshots(g GroupID) replica.SnapshotStoreConfig {
+func (m *Storage) Snapshots(g control.GroupID) replica.SnapshotStoreConfig {
 	cfg := m.snapshotRoot()
 	cfg.Dir = filepath.Join(cfg.Dir, strconv.Itoa(int(g)))
 	return cfg
 }
 
 // snapshotRoot returns the configuration for the parent of the groups' snapshot directories.
-func (m *memberStorage) snapshotRoot() replica.SnapshotStoreConfig {
+func (m *Storage) snapshotRoot() replica.SnapshotStoreConfig {
 	cfg := m.cfg.Snapshots
 	cfg.Dir = filepath.Join(m.cfg.Dir, "snapshots")
 	if cfg.Logger == nil {
-		cfg.Logger = m.log
+		cfg.Logger = m.Log
 	}
 	return cfg
 }
 
 // meta returns a metadata record, or nil if it does not exist.
-func (m *memberStorage) meta(name string) ([]byte, error) {
-	b, err := m.storage.Meta(name)
+func (m *Storage) meta(name string) ([]byte, error) {
+	b, err := m.Logs.Meta(name)
 	if errors.Is(err, replica.ErrNoMeta) {
 		return nil, nil
 	}
 	return b, err
 }
 
-func (m *memberStorage) keptNumber(name string, otherwise uint64) (uint64, error) {
+func (m *Storage) KeptNumber(name string, otherwise uint64) (uint64, error) {
 	b, err := m.meta(name)
 	if err != nil || b == nil {
 		return otherwise, err
 	}
 	v, k := binary.Uvarint(b)
 	if k != len(b) {
-		return 0, &CorruptError{What: "record " + name + " of the member"}
+		return 0, &control.CorruptError{What: "record " + name + " of the member"}
 	}
 	return v, nil
+}
+
+// GroupStorage opens the log and snapshot storage of a group: on disk if it is durable and the member has a directory.
+func (m *Storage) GroupStorage(g control.GroupID, durable bool) (replica.GroupStorage, error) {
+	if m.Logs == nil || !durable {
+		return replica.MemoryStorage(replica.MemoryStorageConfig{}, uint32(g))
+	}
+	return replica.DiskStorage(m.Logs, m.Snapshots(g), uint32(g))
 }

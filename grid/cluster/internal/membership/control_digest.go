@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"context"
@@ -31,19 +31,19 @@ func (d *controlDigest) comparable(o *controlDigest) bool {
 }
 
 // controlDigest computes the digest of the local control state, serialized with Apply.
-func (cp *controlPlane) controlDigest(ctx context.Context) (d controlDigest, err error) {
+func (cp *ControlPlane) controlDigest(ctx context.Context) (d controlDigest, err error) {
 	e := &codec.Encoder{}
-	err = cp.cgroup.Inspect(ctx, func() {
-		d.applied = cp.cgroup.Applied()
+	err = cp.ControlRaft.Inspect(ctx, func() {
+		d.applied = cp.ControlRaft.Applied()
 		d.since = cp.cmachine.madeAt(d.applied)
-		control.PutState(e, cp.control.State())
+		control.PutState(e, cp.Cluster.State())
 	})
 	sum := sha256.Sum256(e.B)
 	copy(d.state[:], sum[:])
 	return d, err
 }
 
-func (cp *controlPlane) answerControlDigest(ctx context.Context) ([]byte, error) {
+func (cp *ControlPlane) answerControlDigest(ctx context.Context) ([]byte, error) {
 	d, err := cp.controlDigest(ctx)
 	if err != nil {
 		return nil, err
@@ -55,10 +55,10 @@ func (cp *controlPlane) answerControlDigest(ctx context.Context) ([]byte, error)
 	return e.B, nil
 }
 
-func (cp *controlPlane) controlDigestOf(ctx context.Context, id MemberID) (c controlDigest, err error) {
-	ctx, cancel := context.WithTimeout(ctx, memberCallTime)
+func (cp *ControlPlane) controlDigestOf(ctx context.Context, id control.MemberID) (c controlDigest, err error) {
+	ctx, cancel := context.WithTimeout(ctx, CallTime)
 	defer cancel()
-	b, err := cp.network.call(ctx, id, rpc.CallControlDigest, nil)
+	b, err := cp.network.Call(ctx, id, rpc.CallControlDigest, nil)
 	if err != nil {
 		return c, err
 	}
@@ -68,22 +68,22 @@ func (cp *controlPlane) controlDigestOf(ctx context.Context, id MemberID) (c con
 	return c, rpc.Damaged(d.Done())
 }
 
-// compareControl compares every member's control state with that of this member, which leads the
+// CompareControl compares every member's control state with that of this member, which leads the
 // control group, and records the result for the status. A member that differs is not quarantined,
 // because everything that depends on its state would go with it. But if this member differs from
 // the majority, it transfers the leadership.
-func (cp *controlPlane) compareControl(ctx context.Context) {
+func (cp *ControlPlane) CompareControl(ctx context.Context) {
 	own, err := cp.controlDigest(ctx)
 	if err != nil {
 		return
 	}
-	opinions := []group.VoterDigest{{Voter: cp.identity.controlID, Known: true, State: own.state}}
-	for _, m := range cp.cgroup.Status().Members {
-		if m.ID == cp.identity.controlID {
+	opinions := []group.VoterDigest{{Voter: cp.identity.ControlID, Known: true, State: own.state}}
+	for _, m := range cp.ControlRaft.Status().Members {
+		if m.ID == cp.identity.ControlID {
 			continue
 		}
 		o := group.VoterDigest{Voter: m.ID}
-		if d, err := cp.controlDigestOf(ctx, MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
+		if d, err := cp.controlDigestOf(ctx, control.MemberID(m.ID.Member)); err == nil && own.comparable(&d) {
 			o.Known, o.State = true, d.state
 		}
 		opinions = append(opinions, o)
@@ -98,17 +98,17 @@ func (cp *controlPlane) compareControl(ctx context.Context) {
 	}
 	before := cp.differs.Swap(&differs)
 	if differs != "" && (before == nil || *before != differs) {
-		cp.log.Error(differs + " (start a member that is wrong with an empty data directory, and it takes the state of the others)")
+		cp.Log.Error(differs + " (start a member that is wrong with an empty data directory, and it takes the state of the others)")
 	}
-	if slices.Contains(found.Odd, cp.identity.controlID) {
-		cp.handOverControl(ctx)
+	if slices.Contains(found.Odd, cp.identity.ControlID) {
+		cp.HandOverControl(ctx)
 	}
 }
 
-// controlDiffers returns the last finding of compareControl. It returns "" if the states agreed or
+// ControlDiffers returns the last finding of CompareControl. It returns "" if the states agreed or
 // this member does not lead the control group.
-func (cp *controlPlane) controlDiffers() string {
-	if _, leads := cp.cgroup.Leading(); leads {
+func (cp *ControlPlane) ControlDiffers() string {
+	if _, leads := cp.ControlRaft.Leading(); leads {
 		if d := cp.differs.Load(); d != nil {
 			return *d
 		}
@@ -116,11 +116,11 @@ func (cp *controlPlane) controlDiffers() string {
 	return ""
 }
 
-// compare runs compareControl once per NodeConfig.VerifyEvery.
+// compare runs CompareControl once per NodeConfig.VerifyEvery.
 func (g *controlReconciler) compare(ctx context.Context) {
 	if every := g.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
 		g.compared = time.Now()
-		g.plane.compareControl(ctx)
+		g.plane.CompareControl(ctx)
 	}
 }
 

@@ -1,4 +1,4 @@
-package cluster
+package membership
 
 import (
 	"encoding/json"
@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/status/recovery"
@@ -18,14 +20,14 @@ const metaRecovery = "recovery"
 // recoveryOrder is a member's part in a recovery. It is persisted, and lasts until every group serves again.
 // Until then the member accepts partitions that no store has, and forms no cluster without all of Members.
 type recoveryOrder struct {
-	Members []MemberID       `json:"members"`
-	Gossip  []netip.AddrPort `json:"gossip"` // their addresses, for a member without seeds
+	Members []control.MemberID `json:"members"`
+	Gossip  []netip.AddrPort   `json:"gossip"` // their addresses, for a member without seeds
 	// Retire says that the logs are still those of the old cluster. The next start sets them aside.
 	Retire bool `json:"retire"`
 }
 
 // obeyRecovery answers rpc.CallRecover. A member that has logs stops, to be started again.
-func (n *localNode) obeyRecovery(body []byte) ([]byte, error) {
+func (n *Member) obeyRecovery(body []byte) ([]byte, error) {
 	var order recoveryOrder
 	if err := json.Unmarshal(body, &order); err != nil {
 		return nil, rpc.Malformed(err)
@@ -34,21 +36,21 @@ func (n *localNode) obeyRecovery(body []byte) ([]byte, error) {
 	if err := n.saveRecovery(&order); err != nil {
 		return nil, err
 	}
-	n.log.Warn("an operator has accepted the loss of data; the cluster cold starts from the remaining stores", "members", order.Members)
+	n.Log.Warn("an operator has accepted the loss of data; the cluster cold starts from the remaining stores", "members", order.Members)
 	if order.Retire {
-		n.dismissal.end(recovery.ErrRestart)
+		n.cfg.Node.Dismiss(recovery.ErrRestart)
 	}
 	return json.Marshal(true)
 }
 
 // saveRecovery makes an order the current one. A nil order ends the recovery.
-func (m *memberStorage) saveRecovery(order *recoveryOrder) (err error) {
+func (m *Storage) saveRecovery(order *recoveryOrder) (err error) {
 	var b []byte
 	if order != nil {
 		b, err = json.Marshal(order)
 	}
-	if err == nil && m.storage != nil {
-		err = m.storage.SetMeta(metaRecovery, b)
+	if err == nil && m.Logs != nil {
+		err = m.Logs.SetMeta(metaRecovery, b)
 	}
 	if err == nil {
 		m.recovery.Store(order)
@@ -58,8 +60,8 @@ func (m *memberStorage) saveRecovery(order *recoveryOrder) (err error) {
 
 // resumeRecovery loads the order of an earlier run, and sets the old logs aside if that is still to be done. A
 // crash in between loses the order, which leaves an ordinary cold start.
-func (m *memberStorage) resumeRecovery() error {
-	if m.storage == nil {
+func (m *Storage) resumeRecovery() error {
+	if m.Logs == nil {
 		return nil
 	}
 	b, err := m.meta(metaRecovery)
@@ -68,7 +70,7 @@ func (m *memberStorage) resumeRecovery() error {
 	}
 	order := &recoveryOrder{}
 	if err := json.Unmarshal(b, order); err != nil {
-		return &CorruptError{What: "record " + metaRecovery + " of the member", Err: err}
+		return &control.CorruptError{What: "record " + metaRecovery + " of the member", Err: err}
 	}
 	if order.Retire {
 		if err := m.retireLogs(); err != nil {
@@ -80,9 +82,9 @@ func (m *memberStorage) resumeRecovery() error {
 }
 
 // retireLogs replaces the logs by empty ones.
-func (m *memberStorage) retireLogs() error {
-	old := m.storage
-	m.storage = nil
+func (m *Storage) retireLogs() error {
+	old := m.Logs
+	m.Logs = nil
 	if err := old.Close(); err != nil {
 		return err
 	}
@@ -90,31 +92,31 @@ func (m *memberStorage) retireLogs() error {
 	if err != nil {
 		return err
 	}
-	m.log.Warn("the logs are set aside for the recovery; delete them once you have checked the data", "aside", aside)
+	m.Log.Warn("the logs are set aside for the recovery; delete them once you have checked the data", "aside", aside)
 	return m.openLogs()
 }
 
 // finishRecovery drops the order once all groups of the new cluster have begun to serve.
-func (m *memberStorage) finishRecovery(s *State) {
-	if order := m.recovery.Load(); order == nil || order.Retire || !allBegun(s) {
+func (m *Storage) finishRecovery(s *control.State) {
+	if order := m.recovery.Load(); order == nil || order.Retire || !AllBegun(s) {
 		return
 	}
 	if err := m.saveRecovery(nil); err != nil {
-		m.log.Warn("the end of the recovery is not recorded", "err", err)
+		m.Log.Warn("the end of the recovery is not recorded", "err", err)
 	}
 }
 
-// acceptsLoss reports whether the operator has accepted the loss of what no store has.
-func (m *memberStorage) acceptsLoss() bool { return m.cfg.AcceptLoss || m.recovery.Load() != nil }
+// AcceptsLoss reports whether the operator has accepted the loss of what no store has.
+func (m *Storage) AcceptsLoss() bool { return m.cfg.AcceptLoss || m.recovery.Load() != nil }
 
-// retiring reports whether the member is stopping for a recovery. It must then admit nobody to the old cluster.
-func (m *memberStorage) retiring() bool {
+// Retiring reports whether the member is stopping for a recovery. It must then admit nobody to the old cluster.
+func (m *Storage) Retiring() bool {
 	order := m.recovery.Load()
 	return order != nil && order.Retire
 }
 
 // checkPresent returns an error if too few peers are there to form a cluster.
-func (m *memberStorage) checkPresent(peers []Peer) error {
+func (m *Storage) checkPresent(peers []gossip.Peer) error {
 	order := m.recovery.Load()
 	switch {
 	case len(peers) == 0:
@@ -125,7 +127,7 @@ func (m *memberStorage) checkPresent(peers []Peer) error {
 		return nil
 	}
 	for _, want := range order.Members {
-		if !slices.ContainsFunc(peers, func(p Peer) bool { return p.Member == want }) {
+		if !slices.ContainsFunc(peers, func(p gossip.Peer) bool { return p.Member == want }) {
 			return fmt.Errorf("the recovery waits for member %s to start", want)
 		}
 	}
