@@ -316,16 +316,8 @@ func (w *aggregateScan) entry(e space.Entry) bool {
 	if !w.pass.Matches(e.Kind, e.Value) {
 		return true
 	}
-	w.err = w.part.Add(e.Key, fieldsOf(&e))
+	w.err = w.part.Add(e.Key, group.FieldsOf(&e))
 	return w.err == nil
-}
-
-// fieldsOf returns the fields of an entry, nil if it has none.
-func fieldsOf(e *space.Entry) []byte {
-	if e.Kind != space.KindFields {
-		return nil
-	}
-	return e.Value
 }
 
 // count returns the number of entries in q's partitions without reading them. If l is not nil,

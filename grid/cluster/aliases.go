@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/gossip"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
@@ -334,3 +335,6 @@ var (
 	ErrDamaged   = membership.ErrDamaged
 	ErrStoreLost = membership.ErrStoreLost
 )
+
+// Archive is a Store that can look up single entries. Package [capacity] documents it.
+type Archive = capacity.Archive

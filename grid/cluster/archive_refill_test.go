@@ -20,7 +20,7 @@ func TestRefillKeepsToTheLimit(t *testing.T) {
 		entries, bytes int
 		leastPercent   int64
 	}{
-		{"a page is larger than the share", 2400, 1000, refillTo},
+		{"a page is larger than the share", 2400, 1000, 50},
 		{"an entry is larger than the share", 20, int(raised / partitions), 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -42,15 +42,22 @@ func TestRefillKeepsToTheLimit(t *testing.T) {
 				if reply, err := r.Control(t.Context(), &AlterSpace{Space: made.Space, MemoryLimit: &raised}); err != nil || reply.Err() != nil {
 					t.Fatal(err, reply.Err())
 				}
-				var use spaceUse
-				for range 2 * refillRest {
+				var resident int64
+				for range 20 * time.Second / dutyEvery { // twice the backoff of a scan
 					time.Sleep(dutyEvery)
-					if use = n.useOf(made.Space, raised); use.uneven || use.above(archiveTo) {
-						t.Fatalf("the space was refilled too far: %+v", use)
+					var fullest int64
+					resident = 0
+					for h := range n.replicas {
+						for _, p := range h.FSM.All() {
+							resident, fullest = resident+p.Resident(made.Space), max(fullest, p.Resident(made.Space))
+						}
+					}
+					if fullest > raised/partitions*92/100 || resident > raised*space.ArchivedTo/100 {
+						t.Fatalf("the space was refilled too far: %d of %d bytes, %d in one partition", resident, raised, fullest)
 					}
 				}
-				if !use.above(c.leastPercent - 1) {
-					t.Errorf("the space was not refilled: %+v", use)
+				if resident <= raised*(c.leastPercent-1)/100 {
+					t.Errorf("the space was refilled to %d of %d bytes, want %d %%", resident, raised, c.leastPercent)
 				}
 			})
 		})

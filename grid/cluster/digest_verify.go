@@ -342,7 +342,7 @@ func (h *groupReplica) quarantine(why error) {
 	}
 	h.lead.Store(nil)
 	h.callers.release()
-	h.hub.close()
+	h.hub.Close()
 	if h.Ctx.Err() == nil { // a replica that is closed while it loads is not being replaced
 		h.Log.Error("this replica is not used any more, and another one takes its place", "err", why)
 	}

@@ -94,11 +94,11 @@ func (d *directAccess) enter(g GroupID) bool {
 		return false
 	}
 	// A store on this member is fed from the log.
-	writes := !h.durableLog && h.n.cfg.Store == nil && h.Raft.Enter()
+	writes := !h.DurableLog && h.n.cfg.Store == nil && h.Raft.Enter()
 	if !writes && !h.singleVoter() {
 		return false
 	}
-	d.logs = h.durableLog && d.first != nil && d.node.likelyDirect(d.first) && !h.restrictsWrites() && h.Raft.EnterLogging(d.ctx)
+	d.logs = h.DurableLog && d.first != nil && d.node.likelyDirect(d.first) && !h.restrictsWrites() && h.Raft.EnterLogging(d.ctx)
 	writes = writes || d.logs
 	// The commands of a moving partition must go through the log.
 	solo := l.direct.Load()
@@ -115,7 +115,7 @@ func (d *directAccess) enter(g GroupID) bool {
 
 // restrictsWrites reports whether writes must pass the gates of write.go, because one may hold them back or refuse them.
 func (h *groupReplica) restrictsWrites() bool {
-	return h.backpressure.Load() != nil || h.n.pressures.active()
+	return h.backpressure.Load() != nil || h.n.capacity.Short()
 }
 
 // singleVoter reports whether the control state gives the group exactly one replica.
@@ -207,7 +207,7 @@ func (d *directAccess) Get(get *Get, found *Found) bool {
 	}
 	switch found.Code {
 	case space.OK:
-		d.node.evictor.noteRead(d.held.ID, get, found)
+		d.node.capacity.Evictor.NoteRead(d.held.ID, get, found)
 		return !past(&found.Entry, p.base.Add(d.since))
 	case space.CodeNotFound:
 		return belongs(d.node.Cluster.State(), p.Hosted, get)
@@ -233,11 +233,11 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	if d.held.locks.blockedOp(space.TxnID{}, ops, false) >= 0 {
 		return false // the regular path waits for the lock
 	}
-	if len(d.node.evictor.crowded(ops)) > 0 {
+	if len(d.node.capacity.Evictor.Crowded(ops)) > 0 {
 		return false // the regular path waits for the eviction
 	}
 	d.node.monitor.Usage.Ops(ops, false)
-	d.node.evictor.noteOps(d.held.ID, ops)
+	d.node.capacity.Evictor.NoteOps(d.held.ID, ops)
 	p.lock.Lock()
 	defer func() {
 		if broken := recover(); broken != nil {

@@ -57,7 +57,7 @@ func (n *localNode) readReplicas(ctx context.Context, lookups []*Lookup) []*Look
 		}
 		l.Err = nil
 		n.monitor.Usage.Read(l.Space, l.Key)
-		n.evictor.noteRead(replicas[i].ID, &l.Get, &l.Found)
+		n.capacity.Evictor.NoteRead(replicas[i].ID, &l.Get, &l.Found)
 	}
 	return nil
 }

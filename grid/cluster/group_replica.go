@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/follow"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -25,14 +27,14 @@ type groupReplica struct {
 	n        *localNode
 	lead     atomic.Pointer[leadership] // set while this replica serves as leader
 	life     uint64                     // of the replica; see control.ReplicaLife
-	hub      followHub
+	hub      *follow.Hub
 	callers  waiterRegistry
 	deferred deferredGrants
 	hotKeys  *hotkey.Scheduler
 	locks    keyLocks
 	pins     structurePins
 	mover    partitionMover
-	archiver archiver
+	archiver *capacity.Archiver
 	verifier replicaVerifier
 	// largeRequests limits the large requests that wait for the log.
 	largeRequests *admission.LongWork
@@ -43,7 +45,6 @@ type groupReplica struct {
 
 	epochStart atomic.Pointer[epochStart] // nil: takeOver raises the epochs
 	wake       chan struct{}              // wakes the leader goroutine; capacity 1
-	durableLog bool                       // the log survives this process
 
 	fromStore chan struct{} // the group may have been loaded from the store; capacity 1
 
@@ -63,18 +64,18 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	id := g.ID
 	h := &groupReplica{
 		Group: group.Group{
-			ID: id, Self: serverID(g, Replica{Member: n.ID, Incarnation: n.Incarnation}), Attempt: g.Bootstrap.Attempt,
+			ID: id, Self: serverID(g, Replica{Member: n.ID, Incarnation: n.Incarnation}), Attempt: g.Bootstrap.Attempt, DurableLog: n.hasDurableLog(id),
 			Log: n.Log.With("group", uint32(id)), Control: n.Cluster, Staying: n.Staying, Deploying: n.SeemsDeploying, Order: &n.order,
 		},
 		n: n, life: control.ReplicaLife(g, n.ID), wake: make(chan struct{}, 1),
-		durableLog: n.hasDurableLog(id), fromStore: make(chan struct{}, 1),
+		fromStore:     make(chan struct{}, 1),
 		largeRequests: admission.NewLongWork(maxLargeRequests, largeRequestLease),
 	}
 	h.Leadership = h.servingGroup
 	h.Ctx, h.cancel = context.WithCancel(n.Ctx)
 	h.hotKeys = newHotKeyScheduler(h)
-	h.archiver = archiver{Group: &h.Group, member: n, name: n.ID, hasStore: n.cfg.Store != nil}
-	h.archiver.misses = missLoader{Group: &h.Group, rows: n.ext.rows, queues: map[space.ID]*missQueue{}}
+	h.archiver = n.capacity.NewArchiver(&h.Group)
+	h.hub = follow.NewHub(&h.Group, h.archiver)
 	h.verifier = replicaVerifier{Group: &h.Group, member: n, every: n.cfg.VerifyEvery, singleVoter: h.singleVoter, quarantine: h.quarantine}
 	h.verifier.init()
 	h.mover.h, h.mover.wake = h, make(chan struct{}, 1)
@@ -82,7 +83,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	n.copyThrottle.begun[id].Store(false)
 	hooks := group.Hooks{
 		Applied: h.applied, Granted: h.callers.granted, Restored: h.restored, Marked: h.verifier.marked, Settled: h.attach,
-		Spill: n.spillRestored, LacksMemoryFor: n.lacksMemoryFor, Moved: h.regrouped, Stop: n.FailStop,
+		Spill: n.spillRestored, LacksMemoryFor: n.capacity.LacksMemoryFor, Moved: h.regrouped, Stop: n.FailStop,
 	}
 	if n.cfg.Store != nil {
 		hooks.Store = ownStore{h}
@@ -93,7 +94,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 		h.cancel()
 		return nil, err
 	}
-	between, trailing := n.logSizes(h.durableLog)
+	between, trailing := n.logSizes(h.DurableLog)
 	h.Raft, err = replica.OpenGroup(replica.GroupConfig{
 		ID: uint32(id), Self: h.Self, Storage: storage, Transport: n.Transport,
 		StateMachine: h.FSM, Timing: n.cfg.Timing, Observer: h, Opening: h.opening, Logger: h.Log,
@@ -142,11 +143,11 @@ func (h *groupReplica) end() error {
 	h.lead.Store(nil)
 	h.hotKeys.Release(&NotLeaderError{Group: h.ID})
 	h.wg.Wait()
-	h.archiver.misses.close()
+	h.archiver.Close()
 	h.stopFeedingSinks()
 	err := h.Raft.Close()
 	h.FSM.Close()
-	h.hub.close()
+	h.hub.Close()
 	return err
 }
 
@@ -184,7 +185,7 @@ func (h *groupReplica) applied(touched []space.PartitionID) {
 			sinks.Notify(p)
 		}
 	}
-	h.hub.changed(touched)
+	h.hub.Changed(touched)
 }
 
 // restored runs on the apply goroutine after a snapshot has replaced the partitions.
@@ -193,7 +194,7 @@ func (h *groupReplica) restored() {
 		return // openReplica attaches
 	}
 	h.attach()
-	h.hub.replaced()
+	h.hub.Replaced()
 }
 
 // attach starts feeding the store from the current partitions, except those whose log continues from
@@ -214,7 +215,7 @@ func (h *groupReplica) storable() map[space.PartitionID]*group.Hosted {
 	s, all := h.n.Cluster.State(), map[space.PartitionID]*group.Hosted{}
 	mv, moving := control.ScaleOf(s).MoveOf(h.ID)
 	for p, c := range h.FSM.WithFrozen() {
-		if c.StoreBacked.Load() && h.durableLog {
+		if c.StoreBacked.Load() && h.DurableLog {
 			continue
 		}
 		// Replaying the log brings back partitions that moved away long ago.
@@ -315,4 +316,13 @@ func (n *localNode) logSizes(durable bool) (between, trailing int64) {
 		between = n.cfg.SnapshotLogBytes
 	}
 	return between, trailing
+}
+
+// Stored implements StoreSource. It skips this member's store if that is the destination or is suspect.
+func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
+	useOwn := func() bool {
+		_, doubted := s.h.suspectStores.Load(s.id)
+		return s.external && !doubted
+	}
+	return s.h.archiver.ReadStored(ctx, s.id, at, useOwn, fn)
 }

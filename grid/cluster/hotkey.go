@@ -21,7 +21,7 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
 			n.monitor.Usage.Ops(ops, true)
-			n.evictor.noteHandler(h.ID, ops)
+			n.capacity.Evictor.NoteHandler(h.ID, ops)
 			return ops, err
 		},
 	})
@@ -119,7 +119,7 @@ func (x *hotKeyLeader) inspect(ctx context.Context, p hotkey.Partition, fn func(
 }
 
 func (x *hotKeyLeader) ReadArchived(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (found Found, err error) {
-	err = x.h.archiver.readArchived(ctx, p.(*group.Hosted), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
+	err = x.h.archiver.ReadArchived(ctx, p.(*group.Hosted), &Get{Partition: p.ID(), Space: id, Key: key}, &found)
 	return found, err
 }
 
@@ -128,6 +128,6 @@ func (x *hotKeyLeader) EnsureDefined(ctx context.Context, p hotkey.Partition, id
 }
 
 func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q Match, m Matched) (_ Matched, more bool, err error) {
-	more, err = x.h.match(ctx, x.l, &q, id, maxFoundBytes, &m)
+	more, err = x.h.match(ctx, x.l, &q, id, group.MaxFoundBytes, &m)
 	return m, more, err
 }

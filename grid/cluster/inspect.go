@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
@@ -243,7 +244,7 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 				_, doubted := h.suspectStores.Load(p.ID())
 				mv, moving := control.ScaleOf(s).MoveOf(g.ID)
 				arrives := moving && mv.Partition == p.ID() // it arrives on all replicas at once, and the source still has it
-				if in.n.cfg.Store != nil && !arrives && !storeHasArchive(p, marks, doubted) {
+				if in.n.cfg.Store != nil && !arrives && !capacity.StoreHasArchive(p, marks, doubted) {
 					shown.Copying = append(shown.Copying, p.ID())
 				}
 				in.n.monitor.Expired.Add(p.TakeExpired())

@@ -81,7 +81,7 @@ func (in inspector) Sample() *overview.Sample {
 	if gate := in.n.security.gate; gate != nil {
 		s.Certificate = &overview.Certificate{Trouble: gate.Certs().Status().Alarm}
 	}
-	s.Limited = in.limitsWithoutEviction()
+	s.Limited = in.n.capacity.Evictor.LimitsWithoutEviction()
 	s.Views = in.n.views.Stats()
 	s.Views = s.Views[:min(len(s.Views), overview.MaxSpaces)]
 	var stalled time.Duration
@@ -104,17 +104,6 @@ func (in inspector) Sample() *overview.Sample {
 		s.Disk = &overview.Disk{Dir: in.n.cfg.Dir, Stalled: stalled}
 	}
 	return s
-}
-
-// limitsWithoutEviction measures the first overview.MaxSpaces memory limits at which writes are refused.
-func (in inspector) limitsWithoutEviction() (uses []overview.LimitUse) {
-	e := &in.n.evictor
-	for _, pool := range e.spaces().pools {
-		if first := pool.spaces[0]; !pool.policy.Deletes() && len(uses) < overview.MaxSpaces {
-			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.measure(pool).estimate, Limit: pool.limit})
-		}
-	}
-	return uses
 }
 
 func partitionNumbers(ps []space.PartitionID) (numbers []int) {

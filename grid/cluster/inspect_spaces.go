@@ -28,7 +28,7 @@ func (in inspector) spaceViews() []spaceView {
 		id := s.Spaces[i].ID
 		v := spaceView{Name: s.Spaces[i].Name, MemoryLimit: s.Spaces[i].MemoryLimit}
 		v.CountedBytes = memberKeyspace(in).Counted(id)
-		v.Evicted, _ = in.n.evictor.evictedCounts(id)
+		v.Evicted, _ = in.n.capacity.Evictor.EvictedCounts(id)
 		for j := range in.n.groups {
 			h := in.n.groups[j].Load()
 			if h == nil {
@@ -39,9 +39,8 @@ func (in inspector) spaceViews() []spaceView {
 				v.Archived += p.ArchivedCount(id)
 				v.MemoryBytes += p.Resident(id)
 			}
-			reads := h.archiver.recency.readsOf(id)
-			v.Hits += reads.hits.Load()
-			v.Misses += reads.misses.Load()
+			hits, misses := h.archiver.Reads(id)
+			v.Hits, v.Misses = v.Hits+hits, v.Misses+misses
 		}
 		views = append(views, v)
 	}

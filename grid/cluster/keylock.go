@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
@@ -83,7 +84,7 @@ func (h *groupReplica) lockKeys(ctx context.Context, l *leadership, subs []Submi
 	if err != nil {
 		return fail(err)
 	}
-	outs, room := make([]Outcome, len(subs)), maxFoundBytes
+	outs, room := make([]Outcome, len(subs)), group.MaxFoundBytes
 	for i := range subs {
 		if outs[i].Reply, err = h.readLocked(ctx, l, subs[i].Partition, commands[i].Ops, &room); err != nil {
 			request.Release()

@@ -122,7 +122,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 	ctx, cancel := context.WithTimeout(h.Ctx, takeOverTime)
 	defer cancel()
 	l := &leadership{Leadership: h.NewLeadership(term)}
-	h.archiver.beginTerm()
+	h.archiver.BeginTerm()
 	l.hotKeys = hotKeyLeader{h, l}
 	l.loop = h.newLeaderLoop(l)
 	bases := map[space.PartitionID]space.Time{}

@@ -172,7 +172,7 @@ func (lp *leaderLoop) move(ctx context.Context, s *State, g *Group) (done bool, 
 		if step.Kind == Promote && !lp.Raft.CaughtUp(serverID(g, step.Replica)) {
 			return true, nil
 		}
-		if lp.needed(s, &step) && !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
+		if lp.needed(s, &step) && !lp.archiver.AllStoresHaveArchive(ctx, step.Replicas) {
 			// A dead replica can be removed at once, which makes way for its successor.
 			dead := slices.IndexFunc(m.Remove, func(r Replica) bool { return !lp.member.SeemsAlive(r.Member) })
 			if dead < 0 {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -117,7 +118,7 @@ func TestIdleSpacesCostLittle(t *testing.T) {
 				h := n.replicaOf(1)
 				_ = h.Raft.Inspect(t.Context(), func() { // as the sample of a member with a store does
 					for _, p := range h.FSM.All() {
-						archiveSeq(p)
+						capacity.StoreHasArchive(p, nil, false)
 					}
 				})
 			}

@@ -100,7 +100,7 @@ func (x *replicaExchange) removalBlocker(ctx context.Context, s *State, g *Group
 			return fmt.Sprintf("member %s stays until %s is up to date", step.Replica.Member, r.Member)
 		}
 	}
-	if !lp.archiver.allStoresHaveArchive(ctx, step.Replicas) {
+	if !lp.archiver.AllStoresHaveArchive(ctx, step.Replicas) {
 		return fmt.Sprintf("member %s stays until the stores of the others have everything", step.Replica.Member)
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -22,8 +23,8 @@ type leaderLoop struct {
 	security *memberSecurity
 	member   leaderMember
 	replica  leaderReplica
-	archiver *archiver
-	evictor  *evictor
+	archiver *capacity.Archiver
+	evictor  *capacity.Evictor
 	verifier *replicaVerifier
 
 	rounds   uint64 // rounds begun in this term
@@ -64,7 +65,7 @@ type leaderReplica interface {
 func (h *groupReplica) newLeaderLoop(l *leadership) *leaderLoop {
 	lp := &leaderLoop{
 		Group: &h.Group, l: l, cfg: &h.n.cfg, ext: &h.n.ext, security: &h.n.security, member: h.n, replica: h,
-		archiver: &h.archiver, evictor: &h.n.evictor, verifier: &h.verifier,
+		archiver: h.archiver, evictor: &h.n.capacity.Evictor, verifier: &h.verifier,
 	}
 	lp.exchange.loop = lp
 	return lp
@@ -125,7 +126,7 @@ func (lp *leaderLoop) regroup(ctx context.Context) error {
 	err := lp.replica.regroup(ctx, lp.l)
 	if lp.l.partitions != before {
 		lp.defined = defineProgress{}
-		clear(lp.archiver.stocked)
+		lp.archiver.Regrouped()
 	}
 	return err
 }
@@ -133,10 +134,10 @@ func (lp *leaderLoop) regroup(ctx context.Context) error {
 func (lp *leaderLoop) parkAbsent(ctx context.Context) error { return lp.replica.parkAbsent(ctx, lp.l) }
 
 func (lp *leaderLoop) evict(ctx context.Context) error {
-	lp.evictor.check()
-	return lp.archiver.evict(ctx, lp.l.Leadership)
+	lp.evictor.Check()
+	return lp.archiver.Evict(ctx, lp.l.Leadership)
 }
 
 func (lp *leaderLoop) refill(ctx context.Context) error {
-	return lp.archiver.refill(ctx, lp.l.Leadership, lp.rounds)
+	return lp.archiver.Refill(ctx, lp.l.Leadership, lp.rounds)
 }

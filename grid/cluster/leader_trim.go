@@ -148,7 +148,7 @@ func (lp *leaderLoop) durable(ctx context.Context) map[space.PartitionID]space.S
 		voters++
 		wg.Go(func() {
 			// A voter that does not respond is not counted in this round.
-			if marks, _, err := lp.archiver.reportOf(ctx, MemberID(m.ID.Member)); err == nil {
+			if marks, _, err := lp.archiver.ReportOf(ctx, MemberID(m.ID.Member)); err == nil {
 				note(marks)
 			}
 		})

@@ -31,7 +31,7 @@ func (n *localNode) readLoading(ctx context.Context, id GroupID, gets []Get) ([]
 		return nil, &NotLeaderError{Group: id}
 	}
 	src := &g.Bootstrap.Sources[at]
-	found, stands, err := n.lookup(ctx, cmp.Or(src.Member, g.Bootstrap.Member), gets)
+	found, stands, err := n.capacity.Lookup(ctx, cmp.Or(src.Member, g.Bootstrap.Member), gets)
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d is being loaded: %w", ErrUnavailable, id, rpc.WithoutDoubt(err))
 	}

@@ -56,7 +56,7 @@ func (m *partitionMover) run() {
 	for wait := moveAgain; h.Ctx.Err() == nil; {
 		states, roles := h.n.States.Changed(), h.n.Roles.Changed()
 		if h.FSM.Frozen() != nil {
-			h.hub.replaced() // its subscribers leave once the table names the target
+			h.hub.Replaced() // its subscribers leave once the table names the target
 		}
 		var again <-chan time.Time
 		if l := h.serving(); l != nil {
@@ -118,7 +118,7 @@ func (h *groupReplica) regrouped(p space.PartitionID) {
 	}
 	h.offerToStore(false)
 	h.callers.releaseOf(p)
-	h.hub.changed([]space.PartitionID{p})
+	h.hub.Changed([]space.PartitionID{p})
 	wake.Signal(h.wake)
 }
 
@@ -136,18 +136,6 @@ func (h *groupReplica) regroup(ctx context.Context, l *leadership) error {
 		}
 		l.direct.Store(h.directState(l))
 	})
-}
-
-// current returns a partition if this group has its newest state, even if it is frozen. Otherwise
-// it returns nil.
-func (h *groupReplica) current(id space.PartitionID) *group.Hosted {
-	if p := h.FSM.Partition(id); p != nil {
-		return p
-	}
-	if table := h.n.Cluster.State().Table; int(id) < len(table) && table[id] == h.ID {
-		return h.FSM.PartitionOrFrozen(id)
-	}
-	return nil
 }
 
 // hasCopy implements router.Forwarder.HasCopy.

@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/cuts"
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
@@ -54,11 +57,9 @@ type localNode struct {
 
 	router   *Router
 	views    *view.Set
-	cuts     *snapshotServer
+	cuts     *cuts.Server
 	dispatch memberDispatch
 	bus      *pubsub.Bus
-
-	diskProbes atomic.Int32 // of peers, in progress
 
 	security memberSecurity
 	clocks   partitionClocks
@@ -77,9 +78,8 @@ type localNode struct {
 	holding chan struct{}
 	hashing sync.Mutex // limits the member to computing one digest at a time, across all groups
 
-	monitor   *overview.Monitor
-	pressures pressureTable
-	evictor   evictor
+	monitor  *overview.Monitor
+	capacity *capacity.Manager
 	// storedAtStart caches the description of the store for the reads during a cold start.
 	storedAtStart atomic.Pointer[StoredGrid]
 
@@ -114,13 +114,13 @@ func newNode(cfg NodeConfig) *localNode {
 	}}
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.order.init(n)
-	n.evictor.init(n)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)
 	pace.Hurry(n.copyThrottle.urgent)
 	n.monitor = newMonitor(n)
 	if cfg.MaxMemory > 0 {
 		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
 	}
+	n.capacity = capacity.NewManager(n.Member, nodeOfMember{n}, &n.wg, n.capacityConfig())
 	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
 	return n
 }
@@ -146,7 +146,7 @@ func (n *localNode) open(ctx context.Context) error {
 	router.SpeculateOnReplicas(n.router, n.readSpeculative, commitNotices{n})
 	n.front = router.Forwarder{Service: n, Router: n.router, HasCopy: n.hasCopy}
 	n.views = newMemberViews(n)
-	n.cuts = newSnapshotServer(n)
+	n.cuts = cuts.NewServer(n.Ctx, n.ID, nodeOfMember{n}, snapshotCluster(n.router, n))
 	n.dispatch.open(n)
 	n.bus = newMemberBus(n)
 	if err := n.security.openGuard(n.router, &n.wg); err != nil {
@@ -155,23 +155,18 @@ func (n *localNode) open(ctx context.Context) error {
 	n.loadZeros()
 	n.observeSite()
 	n.connectors.start(n)
-	n.startPressureMonitor()
+	n.capacity.Start()
 	n.serve()
 	n.Run(&n.wg)
 	n.wg.Go((&replicaReconciler{n: n}).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
-	n.wg.Go(n.evictor.run)
-	n.wg.Go(n.evictor.uses.run)
 	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
 	n.wg.Go(n.watchSeal)
 	if n.ext.deploying() {
 		n.wg.Go(n.announceDeployed)
-	}
-	if n.Logs != nil {
-		n.wg.Go((&diskWatcher{n: n}).run)
 	}
 	if n.spill != nil {
 		n.wg.Go(n.spillLogs)
@@ -226,6 +221,15 @@ func (n *localNode) replicaOf(g GroupID) *groupReplica {
 		return h
 	}
 	return nil
+}
+
+// replicas yields this member's replicas of the groups that hold partitions, also those that are quarantined.
+func (n *localNode) replicas(yield func(*group.Group) bool) {
+	for i := range n.groups {
+		if h := n.groups[i].Load(); h != nil && !yield(&h.Group) {
+			return
+		}
+	}
 }
 
 const (
@@ -291,7 +295,7 @@ func (n *localNode) leave(ended []*groupReplica) error {
 				continue
 			}
 			index := h.Raft.Applied()
-			if h.current(id) == nil {
+			if h.Current(id) == nil {
 				index = 1 // the partition has moved, so anything its new group saves is newer
 			}
 			if txns := p.Unfinished(); txns != nil {

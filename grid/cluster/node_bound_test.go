@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -19,7 +20,7 @@ func TestAnswersToQuestionsAreBounded(t *testing.T) {
 		r := n.Router()
 		id := defaultSpace(t, r)
 		const each = 1 << 20
-		const bound = maxFoundBytes + 2*each
+		const bound = group.MaxFoundBytes + 2*each
 		for i := range 12 {
 			one(t, r, "k", space.Op{Code: space.OpWrite, Space: id, Key: fmt.Append(nil, "k", i), Value: make([]byte, each)})
 		}

@@ -2,14 +2,11 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"log/slog"
 	"net"
 	"path/filepath"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
-	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -161,44 +158,3 @@ func (c *NodeConfig) fillDefaults() budget.Sizes {
 	c.Logs.RecentBytes = cmp.Or(c.Logs.RecentBytes, sizes.RecentLog)
 	return sizes
 }
-
-// memberConfig returns the configuration of the node's membership.
-func (n *localNode) memberConfig() membership.Config {
-	c := &n.cfg
-	m := membership.Config{
-		Name: c.Name, Dir: c.Dir, Durability: c.Durability, Listen: c.Listen, Advertise: c.Advertise,
-		GossipAddr: c.GossipAddr, GossipAdvertise: c.GossipAdvertise, GossipKey: c.GossipKey, Seeds: c.Seeds,
-		ClusterName: c.ClusterName, Source: c.Source, Zone: c.Zone, RESP: c.RESP, HTTP: c.HTTP, Version: c.Version,
-		Expect: c.Expect, Partitions: c.Partitions, Copies: c.Copies, Groups: c.Groups, Together: c.Together, AcceptLoss: c.AcceptLoss,
-		VerifyEvery: c.VerifyEvery, Timing: c.Timing, Wall: c.Wall, Logger: c.Logger, Logs: c.Logs, Snapshots: c.Snapshots,
-		Network: membership.Network(c.Network), Secured: c.Security != nil, FirstLevel: c.first, Store: c.Store, Node: nodeOfMember{n},
-	}
-	if m.Logs.OnSync == nil {
-		m.Logs.OnSync = func(took time.Duration) { n.monitor.Syncs.Observe(took) }
-	}
-	if n.ext.restorer != nil {
-		m.Restore = n.ext.restorer.Restorer()
-	}
-	if n.ext.levelChecker != nil {
-		m.CheckLevel = n.ext.levelChecker.CheckLevel
-	}
-	return m
-}
-
-// nodeOfMember implements membership.Node.
-type nodeOfMember struct{ n *localNode }
-
-func (x nodeOfMember) Answer(ctx context.Context, kind uint8, body []byte) ([]byte, error) {
-	return x.n.memberCall(ctx, kind, body)
-}
-
-func (x nodeOfMember) Replica(g GroupID) *group.Group {
-	if h := x.n.replicaOf(g); h != nil {
-		return &h.Group
-	}
-	return nil
-}
-
-func (x nodeOfMember) Deploying() bool   { return x.n.ext.deploying() }
-func (x nodeOfMember) Dismiss(why error) { x.n.dismissal.end(why) }
-func (x nodeOfMember) Close() error      { return x.n.Close() }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
@@ -15,12 +16,12 @@ type extensions struct {
 	restorer    backupRestorer
 	room        capacityChecker
 	clocks      clockStore
-	reclaimer   reclaimableStore
+	reclaimer   capacity.ReclaimableStore
 	sweeper     sweptStore
 	storeStatus StoreInspector
 
 	ordered      orderedSinks
-	rows         rowFinder
+	rows         capacity.RowFinder
 	sinkChecker  sinkChecker
 	levelChecker levelChecker
 	sinkStatus   StoreInspector
@@ -32,16 +33,16 @@ type extensions struct {
 }
 
 func extensionsOf(cfg *NodeConfig) (x extensions) {
-	x.archive, _ = cfg.Store.(Archive)
+	x.archive, _ = cfg.Store.(capacity.Archive)
 	x.restorer, _ = cfg.Store.(backupRestorer)
 	x.room, _ = cfg.Store.(capacityChecker)
 	x.clocks, _ = cfg.Store.(clockStore)
-	x.reclaimer, _ = cfg.Store.(reclaimableStore)
+	x.reclaimer, _ = cfg.Store.(capacity.ReclaimableStore)
 	x.sweeper, _ = cfg.Store.(sweptStore)
 	x.storeStatus, _ = cfg.Store.(StoreInspector)
 
 	x.ordered, _ = cfg.Sinks.(orderedSinks)
-	x.rows, _ = cfg.Sinks.(rowFinder)
+	x.rows, _ = cfg.Sinks.(capacity.RowFinder)
 	x.sinkChecker, _ = cfg.Sinks.(sinkChecker)
 	x.levelChecker, _ = cfg.Sinks.(levelChecker)
 	x.sinkStatus, _ = cfg.Sinks.(StoreInspector)

@@ -7,16 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/follow"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
-)
-
-const (
-	// maxFoundBytes limits the keys and values in one Read or Match response, not counting its last
-	// entry, so that a small request cannot produce a response of gigabytes.
-	maxFoundBytes = 4 << 20
 )
 
 var _ Service = (*localNode)(nil)
@@ -61,7 +56,7 @@ func (n *localNode) Hello(_ context.Context, g GroupID) ([]Greeting, error) {
 	for _, p := range group.SortedPartitions(h.FSM.All()) {
 		gs = append(gs, Greeting{Partition: p.ID(), History: p.History(), Clock: l.Now(p.ID())})
 	}
-	if p := h.FSM.Frozen(); p != nil && h.current(p.ID()) != nil {
+	if p := h.FSM.Frozen(); p != nil && h.Current(p.ID()) != nil {
 		greet(p)
 	}
 	return gs, nil
@@ -98,7 +93,7 @@ func (n *localNode) Read(ctx context.Context, g GroupID, level Level, gets []Get
 	found, err := n.readAt(ctx, g, level, gets)
 	for i, get := range gets[:len(found)] {
 		n.monitor.Usage.Read(get.Space, get.Key)
-		n.evictor.noteRead(g, &get, &found[i])
+		n.capacity.Evictor.NoteRead(g, &get, &found[i])
 	}
 	if err := n.rejectMisdirected(g, gets, found); err != nil {
 		return nil, err
@@ -126,7 +121,7 @@ func (n *localNode) readAt(ctx context.Context, g GroupID, level Level, gets []G
 		h.FSM.Prefetch(gets)
 	}
 	if len(gets) > 1 && len(n.Cluster.State().Readers) > 0 { // so that their misses share a query
-		if err := h.archiver.misses.load(ctx, l.Leadership, gets); err != nil {
+		if err := h.archiver.LoadRows(ctx, l.Leadership, gets); err != nil {
 			return nil, err
 		}
 	}
@@ -169,7 +164,7 @@ func (n *localNode) readLocal(ctx context.Context, g GroupID, gets []Get) ([]Fou
 			return &NotLeaderError{Group: g}
 		}
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code == space.CodeArchived {
-			return h.archiver.readArchived(ctx, p, get, found)
+			return h.archiver.ReadArchived(ctx, p, get, found)
 		}
 		if get.Query != nil {
 			return h.answerQuery(ctx, p, get, found)
@@ -198,7 +193,7 @@ func (n *localNode) peek(g GroupID, get *Get, found *Found) bool {
 	}
 	found.Entry, found.Code = p.Get(get.Space, get.Key)
 	n.monitor.Usage.Read(get.Space, get.Key)
-	n.evictor.noteRead(g, get, found)
+	n.capacity.Evictor.NoteRead(g, get, found)
 	absent := found.Code == space.CodeNotFound && belongs(n.Cluster.State(), p, get)
 	return (found.Code == space.OK || absent) && p.Logged(found) && (get.Query == nil || answerAtOnce(p, get, found))
 }
@@ -208,7 +203,7 @@ func readSome(gets []Get, read func(*Get, *Found) error) ([]Found, error) {
 	found := make([]Found, len(gets))
 	size := 0
 	for i := range gets {
-		if size >= maxFoundBytes {
+		if size >= group.MaxFoundBytes {
 			return found[:i], nil
 		}
 		if err := read(&gets[i], &found[i]); err != nil {
@@ -245,11 +240,11 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 	}
 	switch {
 	case found.Code == space.CodeArchived:
-		if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
+		if err := h.archiver.ReadArchived(ctx, p, get, found); err != nil {
 			return err
 		}
 	case p.Archives():
-		h.archiver.recency.hit(get)
+		h.archiver.NoteHit(get)
 	}
 	// An entry without a lease does not need a clock reading.
 	for found.Code == space.OK && found.Entry.Deadline != space.Never && past(&found.Entry, l.Now(get.Partition)) {
@@ -258,7 +253,7 @@ func (h *groupReplica) read(ctx context.Context, l *leadership, get *Get, found 
 		}
 		found.Entry, found.Code = p.Get(get.Space, get.Key)
 		if found.Code == space.CodeArchived {
-			if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
+			if err := h.archiver.ReadArchived(ctx, p, get, found); err != nil {
 				return err
 			}
 		}
@@ -331,7 +326,7 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 		return h.matchSorted(ctx, l, &q)
 	}
 	m := Matched{Next: q.From}
-	room, pacer := maxFoundBytes, newSearchPacer(n.monitor.Admission, &q)
+	room, pacer := group.MaxFoundBytes, newSearchPacer(n.monitor.Admission, &q)
 	defer pacer.slice.End()
 	for i := 0; i < len(q.Partitions) && len(m.Entries) < min(q.Limit, rpc.MaxMatched) && room > 0; i++ {
 		if err := pacer.step(ctx); err != nil {
@@ -403,6 +398,15 @@ func (h *groupReplica) match(ctx context.Context, l *leadership, q *Match, id sp
 	m.Entries = append(m.Entries, found...)
 	m.Seqs = append(m.Seqs, seq)
 	return more, nil
+}
+
+func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
+	if req.View != nil {
+		if err := checkViewPlacement(n.Cluster.State(), &req); err != nil {
+			return err
+		}
+	}
+	return follow.Serve(ctx, nodeOfMember{n}, req, send)
 }
 
 func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {

@@ -26,12 +26,6 @@ func (c scaleCalls) answer(ctx context.Context, kind uint8, body []byte) ([]byte
 		return membership.AnswerWith(body, n.dismissal.handleNotice)
 	case rpc.CallKept:
 		return membership.AnswerWith(body, c.kept)
-	case rpc.CallProbeDisk:
-		took, err := n.answerDiskProbe()
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(took)
 	}
 	q, err := decodeArrival(body)
 	if err != nil {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/router"
@@ -31,7 +30,7 @@ func (n *localNode) askSnapshot(ctx context.Context, svc Service, q *snapshot.Re
 		if remote, ok := svc.(*Remote); ok {
 			return rpc.AskSnapshot(ctx, remote, q)
 		}
-		return n.cuts.answer(ctx, q)
+		return n.cuts.Answer(ctx, q)
 	}
 	if n.Guard() != nil {
 		return n.Guard().Snapshot(ctx, q, ask)
@@ -42,7 +41,7 @@ func (n *localNode) askSnapshot(ctx context.Context, svc Service, q *snapshot.Re
 // Snapshot implements rpc.Snapshotter. It counts one step of a query or of an aggregation.
 func (c *meteredService) Snapshot(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
 	began := time.Now()
-	reply, err := c.n.cuts.answer(ctx, q)
+	reply, err := c.n.cuts.Answer(ctx, q)
 	if q.Op == snapshot.OpScan {
 		op, result := "query", err
 		if q.Spec != nil {
@@ -54,41 +53,4 @@ func (c *meteredService) Snapshot(ctx context.Context, q *snapshot.Request) (*sn
 		c.one(ctx, op, began, space.OK, result)
 	}
 	return reply, err
-}
-
-// snapshotServer is a member's side of snapshots. It coordinates the cuts while the member leads
-// group 1, pauses the groups that the member leads (snapshot_cut.go), and serves reads of their
-// captures (snapshot_read.go).
-type snapshotServer struct {
-	n           *localNode
-	coordinator *snapshot.Coordinator
-	pauses      pauseTable
-	registry    snapshot.Registry[*capture]
-}
-
-func newSnapshotServer(n *localNode) *snapshotServer {
-	return &snapshotServer{n: n, coordinator: snapshot.NewCoordinator(snapshotCluster(n.router, n))}
-}
-
-func (s *snapshotServer) answer(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	switch q.Op {
-	case snapshot.OpTake:
-		return s.take(ctx, q)
-	case snapshot.OpProbe:
-		return s.probe(ctx, q)
-	case snapshot.OpPause:
-		return s.pause(ctx, q)
-	case snapshot.OpResume:
-		return s.resume(ctx, q)
-	case snapshot.OpAbort:
-		s.pauses.abort(q.Cut)
-		s.registry.Abort(q.Cut)
-		return &snapshot.Reply{}, nil
-	case snapshot.OpRelease:
-		s.registry.Release(q.Tickets...)
-		return &snapshot.Reply{}, nil
-	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements:
-		return s.read(ctx, q)
-	}
-	return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("unknown request %d about a snapshot", q.Op)}
 }

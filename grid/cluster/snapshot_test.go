@@ -179,7 +179,7 @@ func TestAPauseEndsByItself(t *testing.T) {
 		n := alone(t, NodeConfig{Partitions: 4, Groups: 1})
 		id, q := defaultSpace(t, n.Router()), &snapshot.Request{Op: snapshot.OpPause, Cut: 1, Group: 1, Wait: time.Hour, Tickets: []uint64{1}}
 		write(t, n.Router(), id, "k", "0")
-		if _, err := n.cuts.answer(t.Context(), q); err != nil {
+		if _, err := n.cuts.Answer(t.Context(), q); err != nil {
 			t.Fatal(err)
 		}
 		var d directAccess
@@ -192,7 +192,7 @@ func TestAPauseEndsByItself(t *testing.T) {
 			t.Errorf("a write waited for %v", time.Since(began))
 		}
 		q.Op = snapshot.OpResume
-		if r, err := n.cuts.answer(t.Context(), q); err != nil || r.Lost == "" {
+		if r, err := n.cuts.Answer(t.Context(), q); err != nil || r.Lost == "" {
 			t.Errorf("the second round is answered with %+v, %v", r, err)
 		}
 	})
@@ -208,11 +208,11 @@ func TestACutOffLeaderConfirmsNoCut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		cuts, q := g.nodes[leader].cuts, &snapshot.Request{Op: snapshot.OpPause, Cut: 1, Group: 1, Wait: time.Second, Tickets: []uint64{1}}
-		if _, err := cuts.answer(ctx, q); err != nil {
+		if _, err := cuts.Answer(ctx, q); err != nil {
 			t.Fatal(err)
 		}
 		q.Op = snapshot.OpResume
-		if r, err := cuts.answer(ctx, q); err == nil && r.Lost == "" {
+		if r, err := cuts.Answer(ctx, q); err == nil && r.Lost == "" {
 			t.Error("the cut is confirmed")
 		}
 	})

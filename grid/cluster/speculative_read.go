@@ -32,7 +32,7 @@ func (n *localNode) readSpeculative(ctx context.Context, lookups []*Lookup) (res
 			router.MarkFromFollower(l)
 		}
 		n.monitor.Usage.Read(l.Space, l.Key)
-		n.evictor.noteRead(h.ID, &l.Get, &l.Found)
+		n.capacity.Evictor.NoteRead(h.ID, &l.Get, &l.Found)
 	}
 	return rest
 }

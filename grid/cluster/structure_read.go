@@ -110,7 +110,7 @@ func (h *groupReplica) answerQuery(ctx context.Context, p *group.Hosted, get *Ge
 			return err
 		}
 		if found.Code == space.CodeArchived { // the command has removed the structure
-			if err := h.archiver.readArchived(ctx, p, get, found); err != nil {
+			if err := h.archiver.ReadArchived(ctx, p, get, found); err != nil {
 				return err
 			}
 		}

@@ -28,7 +28,7 @@ func (n *localNode) Views() *view.Set { return n.views }
 func newMemberViews(n *localNode) *view.Set {
 	cfg := view.Config{
 		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.ID),
-		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.Log, NoRoom: n.eventualRefusal,
+		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.Log, NoRoom: n.capacity.EventualRefusal,
 	}
 	if n.cfg.Dir != "" {
 		cfg.Dir = recordfile.Dir{FS: n.cfg.Logs.FS, Path: filepath.Join(n.cfg.Dir, pendingDir)}
@@ -215,7 +215,7 @@ func (h *groupReplica) admitMerge(ctx context.Context, l *leadership, def *space
 			return err
 		}
 	}
-	if err := h.checkMergePressure(); err != nil {
+	if err := h.n.capacity.AdmitMerge(&h.Group); err != nil {
 		return err
 	}
 	return h.awaitCapacity(ctx, x.Partition, &x.Command, size, time.Time{})

@@ -219,7 +219,7 @@ func (h *groupReplica) admit(ctx context.Context, w checkedWrite) error {
 
 // memoryAndDiskGate refuses a command that a voter of the group has no room for.
 func memoryAndDiskGate(_ context.Context, h *groupReplica, w checkedWrite) error {
-	return h.checkPressure(w.home, &w.command)
+	return h.n.capacity.Admit(&h.Group, w.home, &w.command)
 }
 
 // sinkBacklogGate holds back a command while a required sink is too far behind in one of its partitions.
@@ -251,7 +251,7 @@ func readerGate(_ context.Context, h *groupReplica, w checkedWrite) error {
 
 // evictionGate holds back a command that grows a space until its eviction policy has made room.
 func evictionGate(ctx context.Context, h *groupReplica, w checkedWrite) error {
-	return h.n.evictor.Admit(ctx, &h.Group, w.home, &w.command, w.until)
+	return h.n.capacity.Evictor.Admit(ctx, &h.Group, w.home, &w.command, w.until)
 }
 
 // archiveGate holds back a command that grows a space until enough of its entries have gone to the archive.
@@ -336,4 +336,26 @@ func isLarge(subs []Submission) bool {
 		size += len(subs[i].Command)
 	}
 	return size >= largeRequestBytes
+}
+
+// admitSourced checks a command against the readers of its spaces. A write to a read-only space is
+// refused here, where the error can name the reader, unless other operations of the command would
+// succeed without it. Apply refuses it in any case.
+func admitSourced(s *State, p *group.Hosted, c *space.Command) error {
+	for i := range c.Ops {
+		o := &c.Ops[i]
+		if o.Code >= space.OpPutRow && o.Code <= space.OpSweepRows {
+			// A replica of an earlier release would not know the operation, but has no such space either.
+			if src := p.Source(o.Space); src.Number != o.Target || src == (space.Source{}) {
+				return fmt.Errorf("%w: space %d is not tied to this reader here", ErrUnavailable, o.Space)
+			}
+		} else if len(s.Readers) > 0 && (len(c.Ops) == 1 || !c.Independent) {
+			if def, ok := s.SpaceByID(o.Space); ok {
+				if err := def.Refusal(o); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
 }

@@ -26,13 +26,14 @@ const (
 
 // Group is a raft group, its state machine and this replica's role in it. All parts of a replica share it.
 type Group struct {
-	ID      control.GroupID
-	Self    replica.ServerID
-	Attempt uint64 // the bootstrap attempt that created the replica's state
-	Log     *slog.Logger
-	Ctx     context.Context  // ends when the replica closes
-	Control *control.Control // the member's copy of the control state
-	Order   Oracle
+	ID         control.GroupID
+	Self       replica.ServerID
+	Attempt    uint64 // the bootstrap attempt that created the replica's state
+	DurableLog bool   // the log survives this process
+	Log        *slog.Logger
+	Ctx        context.Context  // ends when the replica closes
+	Control    *control.Control // the member's copy of the control state
+	Order      Oracle
 
 	Staying   func(control.MemberID) bool // the member is alive, and neither draining nor leaving
 	Deploying func(control.MemberID) bool // the member's units are not deployed yet

@@ -22,7 +22,7 @@ var ErrStoreMoved = errors.New("cluster: the store is not where the group's firs
 // the group can commit entries while its replicas are still loading.
 //
 // The log builds on the store's contents, so the store must not change until a snapshot contains
-// the partition itself. It is not fed before then; see groupReplica.snapshotLoaded.
+// the partition itself. It is not fed before then.
 type StoreRef struct {
 	Partition space.PartitionID
 	Count     uint16         // the grid's partition count

@@ -27,7 +27,7 @@ type ControlPlane struct {
 	identity    *Identity
 	disk        *Storage
 	network     *PeerServer
-	roleChanged *wake.Notifier // localNode.roles
+	roleChanged *wake.Notifier // Member.Roles
 
 	Cluster     *control.Control
 	ControlRaft *replica.Group

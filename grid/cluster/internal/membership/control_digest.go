@@ -116,7 +116,7 @@ func (cp *ControlPlane) ControlDiffers() string {
 	return ""
 }
 
-// compare runs CompareControl once per NodeConfig.VerifyEvery.
+// compare runs CompareControl once per Config.VerifyEvery.
 func (g *controlReconciler) compare(ctx context.Context) {
 	if every := g.cfg.VerifyEvery; every > 0 && time.Since(g.compared) >= every {
 		g.compared = time.Now()

@@ -19,7 +19,7 @@ type memberCondition struct {
 	Blank       bool              `json:"blank"`
 	Store       bool              `json:"store"`
 	Led         []control.GroupID `json:"led"`     // the groups whose leader it knows
-	Emptied     []string          `json:"emptied"` // see localNode.emptiedByGossip
+	Emptied     []string          `json:"emptied"` // see Member.EmptiedByGossip
 }
 
 func (n *Member) condition() memberCondition {

@@ -1,13 +1,13 @@
-package cluster
+package capacity
 
 import (
 	"context"
 	"errors"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
@@ -20,8 +20,8 @@ const (
 	ballastFrom = 4 << 30
 )
 
-// reclaimableStore is a Store on a disk that can fill up.
-type reclaimableStore interface {
+// ReclaimableStore is a Store on a disk that can fill up.
+type ReclaimableStore interface {
 	// Reclaim gives the space of deleted entries back to the file system.
 	Reclaim(ctx context.Context) error
 	// AllocateBallast sets disk space aside for the next start.
@@ -31,7 +31,7 @@ type reclaimableStore interface {
 // spaceReclaimer frees what deleted entries still occupy while the member is short of room. Snapshots, logs and the
 // store's tables let go of them only as further writes arrive, and those are being refused.
 type spaceReclaimer struct {
-	n   *localNode
+	n   *Manager
 	due chan struct{} // capacity 1
 
 	ballast bool // it has been allocated; belongs to the pressureMonitor
@@ -48,9 +48,9 @@ type reclaimCause struct {
 
 // keepBallast allocates the ballast once, when the disk begins to fill but has room for it.
 func (r *spaceReclaimer) keepBallast(disk budget.Disk) {
-	store := r.n.ext.reclaimer
+	store := r.n.cfg.Reclaimer
 	spare := disk.Free - disk.Mark()
-	if store == nil || r.ballast || spare > ballastFrom || spare < r.n.sizes.Ballast+disk.Reserve/2 {
+	if store == nil || r.ballast || spare > ballastFrom || spare < r.n.cfg.Sizes.Ballast+disk.Reserve/2 {
 		return
 	}
 	r.ballast = true
@@ -78,8 +78,8 @@ func (r *spaceReclaimer) run() {
 
 // round reclaims space, unless nothing has changed since the rounds before it.
 func (r *spaceReclaimer) round() (err error) {
-	n, limits := r.n, r.n.monitor.Limits.Read()
-	logs, _ := n.changelogs()
+	n, limits := r.n, r.n.cfg.Monitor.Limits.Read()
+	logs := n.node.Changelogs()
 	var changes space.Seq
 	for _, log := range logs {
 		changes += log.Last()
@@ -92,16 +92,16 @@ func (r *spaceReclaimer) round() (err error) {
 	}
 	full := limits.Disk >= budget.Full
 	r.rounds--
-	for i := range n.groups {
+	for h := range n.cfg.Groups {
 		// A snapshot in memory keeps the entries that were removed after it.
-		if h := n.groups[i].Load(); h != nil && (h.durableLog && full || !h.durableLog && limits.Memory >= budget.Full) {
-			err = errors.Join(err, h.renewSnapshot(limits.Disk))
+		if h.DurableLog && full || !h.DurableLog && limits.Memory >= budget.Full {
+			err = errors.Join(err, n.renewSnapshot(h, limits.Disk))
 		}
 	}
 	if limits.Disk >= budget.High {
 		err = errors.Join(err, n.Logs.Reclaim(n.Ctx))
 	}
-	if store := n.ext.reclaimer; store != nil && full {
+	if store := n.cfg.Reclaimer; store != nil && full {
 		err = errors.Join(err, store.Reclaim(n.Ctx))
 	}
 	return err
@@ -109,7 +109,7 @@ func (r *spaceReclaimer) round() (err error) {
 
 // renewSnapshot takes a snapshot, unless the replica has no state yet or the disk has no room for it. On a critical
 // disk it first gives up the older snapshots.
-func (h *groupReplica) renewSnapshot(disk budget.Level) error {
+func (n *Manager) renewSnapshot(h *group.Group, disk budget.Level) error {
 	if len(h.FSM.All()) == 0 || h.Quarantined.Load() {
 		return nil
 	}
@@ -118,12 +118,12 @@ func (h *groupReplica) renewSnapshot(disk budget.Level) error {
 			return err
 		}
 	}
-	if h.durableLog {
+	if h.DurableLog {
 		var bytes int64
 		if err := h.Raft.Inspect(h.Ctx, func() { bytes = h.FSM.Bytes() }); err != nil {
 			return err
 		}
-		if free, _ := folder.Room(h.n.cfg.Logs.FS, h.n.cfg.Dir); int64(free) < bytes+h.n.sizes.StoreReserve {
+		if free, _ := n.cfg.Room(); int64(free) < bytes+n.cfg.Sizes.StoreReserve {
 			return nil
 		}
 	}

@@ -1,9 +1,10 @@
-package cluster
+package follow
 
 import (
 	"context"
 	"math"
 
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/structchange"
 )
@@ -14,7 +15,7 @@ func (s *followStream) snapshotElements(ctx context.Context, pl *followCursor, i
 		return nil
 	}
 	for changes := range structchange.Puts(img, id, page, math.MaxInt, followBytes) {
-		if err := s.send(FollowItem{Kind: FollowEntries, Partition: pl.id, Space: id, Position: pl.at, Changes: changes}); err != nil {
+		if err := s.send(rpc.FollowItem{Kind: rpc.FollowEntries, Partition: pl.id, Space: id, Position: pl.at, Changes: changes}); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {

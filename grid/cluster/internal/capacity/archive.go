@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -23,7 +23,7 @@ import (
 type Archive interface {
 	// Lookup returns what the store has for keys of one partition, in order, and the store's
 	// position. It answers a prefix of gets: at least one, and no more after about maxBytes.
-	Lookup(ctx context.Context, gets []Get, maxBytes int) ([]Found, space.Position, error)
+	Lookup(ctx context.Context, gets []rpc.Get, maxBytes int) ([]rpc.Found, space.Position, error)
 	// Browse calls fn, in key order, for the entries of a space in partition p whose keys come after
 	// behind, until fn returns false. It returns the store's position, and visits nothing if that is
 	// below least. An entry is valid only during the call of fn.
@@ -47,54 +47,51 @@ const (
 	maxLookupBytes = 1 << 20
 )
 
-// archiver moves entries of spaces with a memory limit between memory and the archive, which is the
+// Archiver moves entries of spaces with a memory limit between memory and the archive, which is the
 // stores of the group's members. Any replica reads archived entries through it. The leader also evicts
 // entries (archive_evict.go) and loads them back (archive_refill.go).
-type archiver struct {
+type Archiver struct {
 	*group.Group
-	member   storeClient
-	name     MemberID // of this member
-	hasStore bool     // this member has a store
-	recency  accessTracker
-	misses   missLoader                                // loads from the databases of readers instead
-	crowded  atomic.Pointer[map[space.ID]crowdedSpace] // immutable; replaced by each round of evict
+	member  *Manager
+	recency accessTracker
+	misses  missLoader                                // loads from the databases of readers instead
+	crowded atomic.Pointer[map[space.ID]crowdedSpace] // immutable; replaced by each round of evict
 
-	// The remaining fields belong to the leader's goroutine and last for one term; see beginTerm.
+	// The remaining fields belong to the leader's goroutine and last for one term; see BeginTerm.
 	clockHands map[clockHand]uint64 // where the next eviction scan starts
 	refills    map[clockHand]refillScan
 	stocked    map[replicaPartition]struct{} // the stores that are known to hold the archived entries
 }
 
-// storeClient is how an archiver reaches the stores of this member and of others.
-type storeClient interface {
-	lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error)
-	browse(ctx context.Context, m MemberID, q *Browse) (Browsed, space.Position, error)
-	report(g GroupID) []space.Watermark
-	Call(ctx context.Context, to MemberID, kind uint8, body []byte) ([]byte, error)
-	SeemsAlive(m MemberID) bool
-	shortOfMemory() bool
-	useOf(id space.ID, limit int64) spaceUse
-	pinnedEverywhere(ctx context.Context, id space.ID) bool
+// NewArchiver returns the archiver of a replica. Close it once the replica's context has ended.
+func (n *Manager) NewArchiver(g *group.Group) *Archiver {
+	return &Archiver{Group: g, member: n, misses: missLoader{Group: g, rows: n.cfg.Rows, queues: map[space.ID]*missQueue{}}}
 }
 
-// beginTerm resets the leader's state when this replica takes over.
-func (a *archiver) beginTerm() {
+// Close waits for the queries that load rows.
+func (a *Archiver) Close() { a.misses.close() }
+
+// Regrouped forgets what the leader knows about the stores, because partitions have arrived or left.
+func (a *Archiver) Regrouped() { clear(a.stocked) }
+
+// BeginTerm resets the leader's state when this replica takes over.
+func (a *Archiver) BeginTerm() {
 	a.clockHands, a.refills, a.stocked = map[clockHand]uint64{}, map[clockHand]refillScan{}, map[replicaPartition]struct{}{}
 }
 
-// lookup reads entries from a member's store.
-func (n *localNode) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found, space.Position, error) {
+// Lookup reads entries from a member's store.
+func (n *Manager) Lookup(ctx context.Context, m control.MemberID, gets []rpc.Get) ([]rpc.Found, space.Position, error) {
 	if m == n.ID {
-		archive := n.ext.archive
+		archive := n.cfg.Archive
 		if archive == nil {
-			return nil, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.ID)
+			return nil, space.Position{}, fmt.Errorf("%w: member %s keeps no archive", rpc.ErrUnavailable, n.ID)
 		}
-		if err := n.checkNothingUnfinished(ctx, gets[0].Partition); err != nil {
+		if err := n.node.CheckNothingUnfinished(ctx, gets[0].Partition); err != nil {
 			return nil, space.Position{}, err
 		}
 		return archive.Lookup(ctx, gets, maxLookupBytes)
 	}
-	b, err := n.Call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, Local, gets))
+	b, err := n.Call(ctx, m, rpc.CallLookup, rpc.AppendRead(nil, 0, rpc.Local, gets))
 	if err != nil {
 		return nil, space.Position{}, err
 	}
@@ -105,7 +102,7 @@ func (n *localNode) lookup(ctx context.Context, m MemberID, gets []Get) ([]Found
 }
 
 // answerLookup serves another member's lookup.
-func (n *localNode) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
+func (n *Manager) answerLookup(ctx context.Context, body []byte) ([]byte, error) {
 	_, _, gets, err := rpc.ParseRead(body)
 	if err == nil && len(gets) == 0 {
 		err = wire.ErrMalformed
@@ -113,7 +110,7 @@ func (n *localNode) answerLookup(ctx context.Context, body []byte) ([]byte, erro
 	if err != nil {
 		return nil, rpc.Malformed(err)
 	}
-	found, at, err := n.lookup(ctx, n.ID, gets)
+	found, at, err := n.Lookup(ctx, n.ID, gets)
 	if err != nil {
 		return nil, err
 	}
@@ -128,10 +125,10 @@ var errAlone = errors.New("there is no other store")
 
 // stores returns the members whose stores may hold a partition: this member, the group's other
 // members, and during a move of the partition the members of the source group.
-func (a *archiver) stores(p space.PartitionID) []MemberID {
-	all := []MemberID{a.name}
+func (a *Archiver) stores(p space.PartitionID) []control.MemberID {
+	all := []control.MemberID{a.member.ID}
 	for _, m := range a.Raft.Status().Members {
-		if id := MemberID(m.ID.Member); id != a.name {
+		if id := control.MemberID(m.ID.Member); id != a.member.ID {
 			all = append(all, id)
 		}
 	}
@@ -146,11 +143,11 @@ func (a *archiver) stores(p space.PartitionID) []MemberID {
 	return all
 }
 
-// fetch looks up entries of one space in the first store that has caught up with the partition's
+// Fetch looks up entries of one space in the first store that has caught up with the partition's
 // archive, and returns that store's position. The result may cover only a prefix of gets.
-func (a *archiver) fetch(ctx context.Context, p *group.Hosted, gets []Get) (found []Found, at space.Seq, err error) {
-	at, err = a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
-		found, at, err = a.member.lookup(ctx, m, gets)
+func (a *Archiver) Fetch(ctx context.Context, p *group.Hosted, gets []rpc.Get) (found []rpc.Found, at space.Seq, err error) {
+	at, err = a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(gets[0].Space) }, func(ctx context.Context, m control.MemberID) (at space.Position, err error) {
+		found, at, err = a.member.Lookup(ctx, m, gets)
 		return at, err
 	})
 	return found, at, err
@@ -159,14 +156,14 @@ func (a *archiver) fetch(ctx context.Context, p *group.Hosted, gets []Get) (foun
 // askStores tries the stores in turn until one answers that has reached the change returned by need,
 // and returns that store's position. need runs while no command is being applied. askStores fails
 // with ErrUnavailable after archiveTime.
-func (a *archiver) askStores(ctx context.Context, p *group.Hosted, need func() space.Seq, ask func(context.Context, MemberID) (space.Position, error)) (space.Seq, error) {
+func (a *Archiver) askStores(ctx context.Context, p *group.Hosted, need func() space.Seq, ask func(context.Context, control.MemberID) (space.Position, error)) (space.Seq, error) {
 	ctx, cancel := context.WithTimeout(ctx, archiveTime)
 	defer cancel()
 	reason := errBehind
 	for {
 		var least space.Seq
 		if err := a.Raft.Inspect(ctx, func() { least = need() }); err != nil {
-			return 0, fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+			return 0, fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 		}
 		for _, m := range a.stores(p.ID()) {
 			at, err := ask(ctx, m)
@@ -177,13 +174,13 @@ func (a *archiver) askStores(ctx context.Context, p *group.Hosted, need func() s
 			}
 		}
 		if !backoff.Pause(ctx, archiveEvery) {
-			return 0, fmt.Errorf("%w: no store that holds archived entries of partition %d answers: %w", ErrUnavailable, p.ID(), rpc.WithoutDoubt(reason))
+			return 0, fmt.Errorf("%w: no store that holds archived entries of partition %d answers: %w", rpc.ErrUnavailable, p.ID(), rpc.WithoutDoubt(reason))
 		}
 	}
 }
 
-// readArchived reads an entry that is not in memory.
-func (a *archiver) readArchived(ctx context.Context, p *group.Hosted, get *Get, found *Found) error {
+// ReadArchived reads an entry that is not in memory.
+func (a *Archiver) ReadArchived(ctx context.Context, p *group.Hosted, get *rpc.Get, found *rpc.Found) error {
 	if p.Source(get.Space).OnMiss {
 		return a.misses.read(ctx, p, get, found)
 	}
@@ -194,7 +191,7 @@ func (a *archiver) readArchived(ctx context.Context, p *group.Hosted, get *Get, 
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+		return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	if !archived {
 		if found.Code == space.CodeArchived {
@@ -202,7 +199,7 @@ func (a *archiver) readArchived(ctx context.Context, p *group.Hosted, get *Get, 
 		}
 		return nil
 	}
-	stored, _, err := a.fetch(ctx, p, []Get{*get})
+	stored, _, err := a.Fetch(ctx, p, []rpc.Get{*get})
 	if err != nil {
 		return err
 	}
@@ -212,8 +209,8 @@ func (a *archiver) readArchived(ctx context.Context, p *group.Hosted, get *Get, 
 }
 
 // unknownKeys returns, by space, the keys of ops that are not in memory and may be archived.
-func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]Get {
-	var by map[space.ID][]Get
+func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]rpc.Get {
+	var by map[space.ID][]rpc.Get
 	for i := range ops {
 		o := &ops[i]
 		if len(o.Key) == 0 {
@@ -223,9 +220,9 @@ func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]Get {
 			continue
 		}
 		if by == nil {
-			by = map[space.ID][]Get{}
+			by = map[space.ID][]rpc.Get{}
 		}
-		by[o.Space] = append(by[o.Space], Get{Partition: c.ID(), Space: o.Space, Key: o.Key})
+		by[o.Space] = append(by[o.Space], rpc.Get{Partition: c.ID(), Space: o.Space, Key: o.Key})
 	}
 	return by
 }
@@ -233,20 +230,20 @@ func unknownKeys(c *group.Hosted, ops []space.Op) map[space.ID][]Get {
 // Loads returns the commands that load the archived entries needed by subs from this member's store.
 // It is optimistic and does not wait for the store. If the store lags, Apply rejects the commands
 // that need the entries, and RetryMissing retries them. Rows that a reader loads on a miss are loaded before it returns.
-func (a *archiver) Loads(ctx context.Context, l *group.Leadership, subs []Submission) []Submission {
+func (a *Archiver) Loads(ctx context.Context, l *group.Leadership, subs []rpc.Submission) []rpc.Submission {
 	if len(a.Control.State().Readers) > 0 {
 		a.misses.loadFor(ctx, l, subs)
 	}
-	var loads []Submission
+	var loads []rpc.Submission
 	for p, ops := range a.FSM.OpsIn(subs, (*group.Hosted).Archives) {
 		for id, gets := range unknownKeys(p, ops) {
-			found, at, err := a.member.lookup(ctx, a.name, gets)
+			found, at, err := a.member.Lookup(ctx, a.member.ID, gets)
 			if err != nil {
 				continue
 			}
 			if seq, ok := p.Covers(at); ok {
 				load := a.loadCommand(id, seq, gets, found)
-				loads = append(loads, Submission{Partition: p.ID(), Command: load.Append(nil)})
+				loads = append(loads, rpc.Submission{Partition: p.ID(), Command: load.Append(nil)})
 			}
 		}
 	}
@@ -254,7 +251,7 @@ func (a *archiver) Loads(ctx context.Context, l *group.Leadership, subs []Submis
 }
 
 // loadCommand returns the command that loads the results of a lookup into memory.
-func (a *archiver) loadCommand(id space.ID, at space.Seq, gets []Get, found []Found) space.Command {
+func (a *Archiver) loadCommand(id space.ID, at space.Seq, gets []rpc.Get, found []rpc.Found) space.Command {
 	stored := make([]space.Stored, len(found))
 	for i := range found {
 		stored[i] = space.Stored{Key: gets[i].Key, Found: found[i].Code == space.OK, Entry: found[i].Entry}
@@ -264,16 +261,16 @@ func (a *archiver) loadCommand(id space.ID, at space.Seq, gets []Get, found []Fo
 }
 
 // loadFrom loads keys of one space from the stores into memory.
-func (a *archiver) loadFrom(ctx context.Context, l *group.Leadership, p *group.Hosted, gets []Get) error {
+func (a *Archiver) loadFrom(ctx context.Context, l *group.Leadership, p *group.Hosted, gets []rpc.Get) error {
 	for len(gets) > 0 {
 		load, left, err := a.fetchLoad(ctx, p, gets)
 		if err != nil {
 			return err
 		}
-		out := l.Propose(ctx, []Submission{load})[0]
+		out := l.Propose(ctx, []rpc.Submission{load})[0]
 		if out.Err != nil {
 			// The command that needs the entries has had no effect, whatever happened to the load.
-			return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(out.Err))
+			return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(out.Err))
 		}
 		r, err := space.DecodeReply(out.Reply)
 		switch {
@@ -282,7 +279,7 @@ func (a *archiver) loadFrom(ctx context.Context, l *group.Leadership, p *group.H
 		case r.Code == space.CodeTrimmed:
 			continue // the partition has come to require a newer store position
 		case r.Code != space.OK:
-			return fmt.Errorf("%w: entries from the archive are refused: %w", ErrUnavailable, r.Code.Err())
+			return fmt.Errorf("%w: entries from the archive are refused: %w", rpc.ErrUnavailable, r.Code.Err())
 		}
 		gets = left
 	}
@@ -290,18 +287,18 @@ func (a *archiver) loadFrom(ctx context.Context, l *group.Leadership, p *group.H
 }
 
 // fetchLoad returns the command that loads a prefix of gets from the stores, and the remaining gets.
-func (a *archiver) fetchLoad(ctx context.Context, p *group.Hosted, gets []Get) (load Submission, left []Get, err error) {
-	found, at, err := a.fetch(ctx, p, gets)
+func (a *Archiver) fetchLoad(ctx context.Context, p *group.Hosted, gets []rpc.Get) (load rpc.Submission, left []rpc.Get, err error) {
+	found, at, err := a.Fetch(ctx, p, gets)
 	if err != nil {
-		return Submission{}, nil, err
+		return rpc.Submission{}, nil, err
 	}
 	c := a.loadCommand(gets[0].Space, at, gets, found)
-	return Submission{Partition: p.ID(), Command: c.Append(nil)}, gets[len(found):], nil
+	return rpc.Submission{Partition: p.ID(), Command: c.Append(nil)}, gets[len(found):], nil
 }
 
 // RetryMissing retries the commands that were rejected because they need archived entries, and replaces their outcomes.
 // Retries for different partitions run concurrently.
-func (a *archiver) RetryMissing(ctx context.Context, l *group.Leadership, subs []Submission, outs []Outcome) {
+func (a *Archiver) RetryMissing(ctx context.Context, l *group.Leadership, subs []rpc.Submission, outs []rpc.Outcome) {
 	var again map[space.PartitionID][]int
 	for i := range subs {
 		if outs[i].Err == nil && space.Needs(outs[i].Reply) {
@@ -327,12 +324,12 @@ func (a *archiver) RetryMissing(ctx context.Context, l *group.Leadership, subs [
 
 // submitLoaded retries a command that was rejected because it needs archived entries. It proposes the
 // command together with their loads, until the command finds them in memory or ctx ends.
-func (a *archiver) submitLoaded(ctx context.Context, l *group.Leadership, sub Submission) Outcome {
+func (a *Archiver) submitLoaded(ctx context.Context, l *group.Leadership, sub rpc.Submission) rpc.Outcome {
 	for ctx.Err() == nil && a.FSM.Partition(sub.Partition) != nil {
-		a.misses.loadFor(ctx, l, []Submission{sub})
+		a.misses.loadFor(ctx, l, []rpc.Submission{sub})
 		lot, err := a.fetchLoads(ctx, sub)
 		if err != nil {
-			return Outcome{Err: err}
+			return rpc.Outcome{Err: err}
 		}
 		// Proposed separately, the entries might be evicted again before the command is applied.
 		out := l.Propose(ctx, append(lot, sub))[len(lot)]
@@ -340,12 +337,12 @@ func (a *archiver) submitLoaded(ctx context.Context, l *group.Leadership, sub Su
 			return out
 		}
 	}
-	return Outcome{Err: fmt.Errorf("%w: entries go to the archive faster than they are used", ErrUnavailable)}
+	return rpc.Outcome{Err: fmt.Errorf("%w: entries go to the archive faster than they are used", rpc.ErrUnavailable)}
 }
 
 // fetchLoads returns the commands that load the archived entries needed by sub, from any store that has them.
-func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Submission, err error) {
-	for p, ops := range a.FSM.OpsIn([]Submission{sub}, func(*group.Hosted) bool { return true }) {
+func (a *Archiver) fetchLoads(ctx context.Context, sub rpc.Submission) (loads []rpc.Submission, err error) {
+	for p, ops := range a.FSM.OpsIn([]rpc.Submission{sub}, func(*group.Hosted) bool { return true }) {
 		for _, gets := range unknownKeys(p, ops) {
 			for len(gets) > 0 {
 				load, left, err := a.fetchLoad(ctx, p, gets)
@@ -359,38 +356,36 @@ func (a *archiver) fetchLoads(ctx context.Context, sub Submission) (loads []Subm
 	return loads, nil
 }
 
-// Stored implements StoreSource. It waits up to storedTime for a store that has reached at.
-func (s *storeSource) Stored(ctx context.Context, at space.Seq, fn func(space.ID, *space.Entry) error) error {
-	n, p := s.h.n, s.h.FSM.PartitionOrFrozen(s.id)
-	archive := n.ext.archive
-	if archive == nil || p == nil {
-		return fmt.Errorf("%w: member %s keeps no archive", ErrUnavailable, n.ID)
+// ReadStored calls fn for every entry of a partition in a store that has reached at, and waits up to storedTime for such a
+// store. useOwn says whether this member's store may be read.
+func (a *Archiver) ReadStored(ctx context.Context, id space.PartitionID, at space.Seq, useOwn func() bool, fn func(space.ID, *space.Entry) error) error {
+	p := a.FSM.PartitionOrFrozen(id)
+	if a.member.cfg.Archive == nil || p == nil {
+		return fmt.Errorf("%w: member %s keeps no archive", rpc.ErrUnavailable, a.member.ID)
 	}
 	waits, cancel := context.WithTimeout(ctx, storedTime)
 	defer cancel()
 	for {
-		begun, err := s.readAny(ctx, archive, p, at, fn)
+		begun, err := a.readAny(ctx, p, at, useOwn(), fn)
 		if err == nil || begun {
 			return err
 		}
 		if !errors.Is(err, errBehind) || !backoff.Pause(waits, storedEvery) {
-			return fmt.Errorf("%w: no store that holds archived entries of partition %d can be read: %w", ErrUnavailable, s.id, rpc.WithoutDoubt(err))
+			return fmt.Errorf("%w: no store that holds archived entries of partition %d can be read: %w", rpc.ErrUnavailable, id, rpc.WithoutDoubt(err))
 		}
 	}
 }
 
-// readAny streams the entries of the first store that has reached at, and reports whether streaming
-// began. It skips this member's store if that is the destination or is suspect.
-func (s *storeSource) readAny(ctx context.Context, archive Archive, p *group.Hosted, at space.Seq, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
-	n := s.h.n
-	_, doubted := s.h.suspectStores.Load(s.id)
+// readAny streams the entries of the first store that has reached at, and reports whether streaming began.
+func (a *Archiver) readAny(ctx context.Context, p *group.Hosted, at space.Seq, useOwn bool, fn func(space.ID, *space.Entry) error) (begun bool, err error) {
+	n := a.member
 	reason := errAlone
-	for _, m := range s.h.archiver.stores(s.id) {
-		if m == n.ID && (doubted || !s.external) {
+	for _, m := range a.stores(p.ID()) {
+		if m == n.ID && !useOwn {
 			continue
 		}
-		err := n.readStore(ctx, m, s.id, func(r io.Reader) error {
-			return archive.ReadEntries(r, func(pos space.Position) error {
+		err := n.readStore(ctx, m, p.ID(), func(r io.Reader) error {
+			return n.cfg.Archive.ReadEntries(r, func(pos space.Position) error {
 				if seq, ok := p.Covers(pos); !ok || seq < p.StoreSeq(at) {
 					return errBehind
 				}
@@ -409,7 +404,7 @@ func (s *storeSource) readAny(ctx context.Context, archive Archive, p *group.Hos
 }
 
 // readStore passes a member's export of a partition to read.
-func (n *localNode) readStore(ctx context.Context, m MemberID, p space.PartitionID, read func(io.Reader) error) error {
+func (n *Manager) readStore(ctx context.Context, m control.MemberID, p space.PartitionID, read func(io.Reader) error) error {
 	if m != n.ID {
 		stream, err := n.ExportOf(ctx, m, p)
 		if err != nil {

@@ -1,13 +1,14 @@
-package cluster
+package capacity
 
 import (
 	"fmt"
-	"iter"
 	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/eviction"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // creditDivisor gives the part of a limit that writes may add between two measurements of its pool.
@@ -15,7 +16,7 @@ const creditDivisor = 256
 
 // evictingSpaces are the spaces with an eviction policy, as of one control state.
 type evictingSpaces struct {
-	state   *State
+	state   *control.State
 	pools   []*memoryPool
 	poolOf  map[space.ID]*memoryPool
 	tracked map[space.ID]trackedSpace
@@ -50,7 +51,7 @@ type trackedSpace struct {
 }
 
 // spaces returns the spaces with a policy in the current control state.
-func (e *evictor) spaces() *evictingSpaces {
+func (e *Evictor) spaces() *evictingSpaces {
 	for {
 		old, state := e.cached.Load(), e.n.Cluster.State()
 		if old != nil && old.state == state {
@@ -63,7 +64,7 @@ func (e *evictor) spaces() *evictingSpaces {
 }
 
 // spacesOf keeps the tables of old, which may be nil.
-func (e *evictor) spacesOf(state *State, old *evictingSpaces) *evictingSpaces {
+func (e *Evictor) spacesOf(state *control.State, old *evictingSpaces) *evictingSpaces {
 	s := &evictingSpaces{state: state, poolOf: map[space.ID]*memoryPool{}, tracked: map[space.ID]trackedSpace{}}
 	var shared *memoryPool
 	for i := range state.Spaces {
@@ -87,7 +88,7 @@ func (e *evictor) spacesOf(state *State, old *evictingSpaces) *evictingSpaces {
 	return s
 }
 
-func (e *evictor) track(def *space.Definition, old *evictingSpaces) (t trackedSpace) {
+func (e *Evictor) track(def *space.Definition, old *evictingSpaces) (t trackedSpace) {
 	if old != nil {
 		t = old.tracked[def.ID]
 	}
@@ -101,7 +102,15 @@ func (e *evictor) track(def *space.Definition, old *evictingSpaces) (t trackedSp
 	return t
 }
 
-func (e *evictor) measure(pool *memoryPool) (use poolUse) {
+// Counted returns the bytes that count against the limit of a space with an eviction policy, and 0 for any other.
+func (e *Evictor) Counted(id space.ID) int64 {
+	if pool := e.spaces().poolOf[id]; pool != nil {
+		return e.measure(pool).estimate
+	}
+	return 0
+}
+
+func (e *Evictor) measure(pool *memoryPool) (use poolUse) {
 	for _, def := range pool.spaces {
 		bytes, entries, partitions := e.charge(def.ID)
 		use.local, use.entries = use.local+bytes, use.entries+entries
@@ -115,25 +124,14 @@ func (e *evictor) measure(pool *memoryPool) (use poolUse) {
 }
 
 // charge sums space.Partition.Charge over this member's partitions, and counts those.
-func (e *evictor) charge(id space.ID) (bytes int64, entries, partitions int) {
-	for h := range e.n.replicas() {
+func (e *Evictor) charge(id space.ID) (bytes int64, entries, partitions int) {
+	for h := range e.n.cfg.Groups {
 		for _, p := range h.FSM.All() {
 			b, n := p.Charge(id)
 			bytes, entries, partitions = bytes+b, entries+n, partitions+1
 		}
 	}
 	return bytes, entries, partitions
-}
-
-// replicas yields this member's replicas of the groups that hold partitions.
-func (n *localNode) replicas() iter.Seq[*groupReplica] {
-	return func(yield func(*groupReplica) bool) {
-		for i := range n.groups {
-			if h := n.groups[i].Load(); h != nil && !yield(h) {
-				return
-			}
-		}
-	}
 }
 
 func (p *memoryPool) percent(n int64) int64 { return p.limit / 100 * n }
@@ -144,4 +142,14 @@ func (p *memoryPool) full() string {
 		return fmt.Sprintf("the data of the Redis databases has reached maxmemory, %d bytes", p.limit)
 	}
 	return fmt.Sprintf("space %q has reached its memory limit of %d bytes", p.spaces[0].Name, p.limit)
+}
+
+// LimitsWithoutEviction measures the first overview.MaxSpaces memory limits at which writes are refused.
+func (e *Evictor) LimitsWithoutEviction() (uses []overview.LimitUse) {
+	for _, pool := range e.spaces().pools {
+		if first := pool.spaces[0]; !pool.policy.Deletes() && len(uses) < overview.MaxSpaces {
+			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.measure(pool).estimate, Limit: pool.limit})
+		}
+	}
+	return uses
 }

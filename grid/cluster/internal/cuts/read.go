@@ -1,4 +1,4 @@
-package cluster
+package cuts
 
 import (
 	"cmp"
@@ -9,11 +9,21 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+)
+
+const (
+	// scanTurn is the time slice for one answer to a scan. It limits the work that a lost answer wastes.
+	scanTurn = 500 * time.Millisecond
+	// scanLook is the number of entries between two checks of the context.
+	scanLook = 512
+	// catchUpEvery is how often a read looks whether its partition has caught up with a store.
+	catchUpEvery = 2 * time.Millisecond
 )
 
 // lostError is an error that ends a snapshot, and becomes Reply.Lost.
@@ -30,7 +40,7 @@ const (
 // the leadership changes. It is in the log, because the cut has waited for that.
 type capture struct {
 	*space.Snapshot
-	h        *groupReplica
+	h        Replica
 	p        *group.Hosted
 	prepared []space.TxnID
 }
@@ -49,19 +59,20 @@ func (c *capture) Bytes() (pinned, size int64) {
 // snapshotRead is one request to read a cut.
 type snapshotRead struct {
 	*snapshot.Request
-	state    *State
+	node     Node
+	state    *control.State
 	spaces   []space.ID
 	captures map[space.PartitionID]*capture
 	reply    snapshot.Reply
 	bytes    int // of the keys and values in reply
 }
 
-func (s *snapshotServer) read(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+func (s *Server) read(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
 	cut, captures, lost := s.registry.Renew(q.Ticket)
 	if lost != "" {
 		return &snapshot.Reply{Lost: lost}, nil
 	}
-	r := snapshotRead{Request: q, state: s.n.Cluster.State(), spaces: cut.Spaces, captures: captures}
+	r := snapshotRead{Request: q, node: s.n, state: s.n.State(), spaces: cut.Spaces, captures: captures}
 	var err error
 	switch q.Op {
 	case snapshot.OpDescribe:
@@ -130,8 +141,8 @@ func (r *snapshotRead) describe() error {
 }
 
 func (r *snapshotRead) get(ctx context.Context) error {
-	for i := 0; i < len(r.Keys) && r.bytes < maxFoundBytes; i++ {
-		get := Get{Partition: r.partitionOf(r.Keys[i]), Space: r.Keys[i].Space, Key: r.Keys[i].Key}
+	for i := 0; i < len(r.Keys) && r.bytes < group.MaxFoundBytes; i++ {
+		get := rpc.Get{Partition: r.partitionOf(r.Keys[i]), Space: r.Keys[i].Space, Key: r.Keys[i].Key}
 		c, err := r.capture(get.Partition, get.Space)
 		if err != nil {
 			return err
@@ -141,7 +152,7 @@ func (r *snapshotRead) get(ctx context.Context) error {
 			return err
 		}
 		if e.Version != 0 {
-			c.h.n.evictor.noteRead(c.h.ID, &get, &Found{Code: space.OK})
+			r.node.NoteRead(c.h.ID, &get)
 		}
 		r.reply.Found, r.bytes = append(r.reply.Found, e), r.bytes+len(e.Key)+len(e.Value)
 	}
@@ -149,12 +160,12 @@ func (r *snapshotRead) get(ctx context.Context) error {
 }
 
 // get returns the entry that a key had at the cut, or the zero Entry.
-func (c *capture) get(ctx context.Context, get *Get) (space.Entry, error) {
+func (c *capture) get(ctx context.Context, get *rpc.Get) (space.Entry, error) {
 	def, _ := c.Space(get.Space)
 	if def == nil {
 		return space.Entry{}, nil
 	}
-	var current Found
+	var current rpc.Found
 	if current.Entry, current.Code = c.p.Get(get.Space, get.Key); current.Code == space.CodeArchived {
 		if err := c.getArchived(ctx, get, &current); err != nil {
 			return space.Entry{}, err
@@ -174,9 +185,9 @@ func (c *capture) get(ctx context.Context, get *Get) (space.Entry, error) {
 }
 
 // getArchived reads the current entry of a key that is not in memory.
-func (c *capture) getArchived(ctx context.Context, get *Get, found *Found) error {
+func (c *capture) getArchived(ctx context.Context, get *rpc.Get, found *rpc.Found) error {
 	if c.p.Source(get.Space).OnMiss {
-		return c.h.archiver.misses.read(ctx, c.p, get, found)
+		return c.h.Archive.ReadArchived(ctx, c.p, get, found)
 	}
 	archived := false
 	err := c.h.Inspect(ctx, func() {
@@ -189,7 +200,7 @@ func (c *capture) getArchived(ctx context.Context, get *Get, found *Found) error
 	if err != nil || !archived {
 		return err
 	}
-	stored, at, err := c.h.archiver.fetch(ctx, c.p, []Get{*get})
+	stored, at, err := c.h.Archive.Fetch(ctx, c.p, []rpc.Get{*get})
 	if err != nil {
 		return err
 	}
@@ -201,8 +212,8 @@ func (c *capture) getArchived(ctx context.Context, get *Get, found *Found) error
 // be another replica's. The capture then has the old value of every archived entry that they changed.
 func (c *capture) catchUp(ctx context.Context, id space.ID, stored space.Seq) error {
 	for c.followed() && c.p.Changelog().Last() < stored {
-		if !backoff.Pause(ctx, archiveEvery) {
-			return fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+		if !backoff.Pause(ctx, catchUpEvery) {
+			return fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(ctx))
 		}
 	}
 	switch {
@@ -257,7 +268,7 @@ func (r *snapshotRead) scan(ctx context.Context) (err error) {
 		if done {
 			r.reply.Done, r.reply.Next = r.reply.Done+1, snapshot.Cursor{}
 		}
-		if !done || s.full() || time.Since(began) > aggregateTurn {
+		if !done || s.full() || time.Since(began) > scanTurn {
 			break
 		}
 	}
@@ -268,7 +279,7 @@ func (r *snapshotRead) scan(ctx context.Context) (err error) {
 }
 
 func (s *snapshotScan) full() bool {
-	return len(s.reply.Entries) >= s.limit || s.bytes >= maxFoundBytes
+	return len(s.reply.Entries) >= s.limit || s.bytes >= group.MaxFoundBytes
 }
 
 // add takes one entry, and reports whether there is room for more.
@@ -278,11 +289,11 @@ func (s *snapshotScan) add(ctx context.Context, e *space.Entry) bool {
 		s.reply.Next = s.reply.Next.After(e)
 		return !s.full()
 	}
-	if s.seen++; s.seen%aggregateLook == 0 && ctx.Err() != nil {
-		s.err = fmt.Errorf("%w: %w", ErrUnavailable, context.Cause(ctx))
+	if s.seen++; s.seen%scanLook == 0 && ctx.Err() != nil {
+		s.err = fmt.Errorf("%w: %w", rpc.ErrUnavailable, context.Cause(ctx))
 		return false
 	}
-	s.err = s.partial.Add(e.Key, fieldsOf(e))
+	s.err = s.partial.Add(e.Key, group.FieldsOf(e))
 	return s.err == nil
 }
 
@@ -303,16 +314,11 @@ func (s *snapshotScan) inMemory(ctx context.Context, c *capture) bool {
 
 // archived scans one page of a store, and reports whether the partition is complete.
 func (s *snapshotScan) archived(ctx context.Context, c *capture) bool {
-	q := Browse{
+	q := rpc.Browse{
 		Space: s.Space, Partition: c.p.ID(), Template: s.Template, Predicate: s.Predicate, Behind: s.reply.Next.Behind,
 		Since: c.p.StoreSeq(c.Info.Position.Seq), Limit: rpc.MaxMatched,
 	}
-	var page Browsed
-	a := &c.h.archiver
-	stored, err := a.askStores(ctx, c.p, func() space.Seq { return q.Since }, func(ctx context.Context, m MemberID) (at space.Position, err error) {
-		page, at, err = a.member.browse(ctx, m, &q)
-		return at, err
-	})
+	page, stored, err := c.h.Archive.Browse(ctx, c.p, &q)
 	if err == nil {
 		err = c.catchUp(ctx, s.Space, stored)
 	}
@@ -329,29 +335,4 @@ func (s *snapshotScan) archived(ctx context.Context, c *capture) bool {
 	}
 	s.reply.Next.Behind = page.Next
 	return len(page.Next) == 0
-}
-
-// completeObservation completes the observation of a read. before was made before the read, and now is no later.
-func completeObservation(c *group.Hosted, before space.Observation, get *Get, found *Found, now time.Time) {
-	after := c.Observe(get.Key)
-	found.Observation = snapshot.Observation{
-		Valid: true, Locked: before.Locked || after.Locked, Since: found.Entry.Version, Seq: before.Seq, Quiet: c.Commits.Quiet(after.Commits, now),
-	}
-	if found.Code != space.OK {
-		found.Observation.Since = after.Removed
-	}
-}
-
-// readObserved is read for a Get that asks for an observation.
-func (h *groupReplica) readObserved(ctx context.Context, l *leadership, get *Get, found *Found, now time.Time) error {
-	p := h.FSM.Partition(get.Partition)
-	if p == nil {
-		return &NotLeaderError{Group: h.ID}
-	}
-	before := p.Observe(get.Key)
-	err := h.read(ctx, l, get, found)
-	if h.FSM.Partition(get.Partition) == p {
-		completeObservation(p, before, get, found, now)
-	}
-	return err
 }

@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/eviction"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -30,17 +31,17 @@ const (
 	// evictAgain is the pause of a waiting write after a pass that has freed nothing.
 	evictAgain = 5 * time.Millisecond
 	// evictPatience is how long writes wait for other leaders to delete colder entries, before this member deletes its own.
-	evictPatience = 3 * dutyEvery
+	evictPatience = 300 * time.Millisecond // three rounds of a leader
 	// entryOverheadBytes is an upper estimate of the memory that an entry takes beside its key and value.
 	entryOverheadBytes = 128
 )
 
-// evictor keeps the spaces that have an eviction policy within their limits. There is one on each member.
+// Evictor keeps the spaces that have an eviction policy within their limits. There is one on each member.
 //
 // It samples the entries of all of the member's replicas, so that the coldest go first whichever group has them, and
 // proposes the victims of the groups that the member leads. The other leaders come to the same conclusion about theirs.
-type evictor struct {
-	n      *localNode
+type Evictor struct {
+	n      *Manager
 	cached atomic.Pointer[evictingSpaces]
 	due    chan struct{} // capacity 1
 	passed wake.Notifier // signals the end of a pass over all pools
@@ -52,15 +53,15 @@ type evictor struct {
 	evictedTotal uint64
 }
 
-func (e *evictor) init(n *localNode) {
+func (e *Evictor) init(n *Manager) {
 	e.n, e.due, e.evicted = n, make(chan struct{}, 1), map[space.ID]uint64{}
-	e.uses.n, e.uses.due, e.uses.peers = n, make(chan struct{}, 1), map[MemberID]*unsentUses{}
+	e.uses.n, e.uses.due, e.uses.peers = n, make(chan struct{}, 1), map[control.MemberID]*unsentUses{}
 }
 
 // Admit blocks until the spaces that a command grows are below evictHold. It fails with space.CodeFull at until or when
 // ctx ends, and at once if nothing can be deleted. It records the uses of a command that it admits.
-func (e *evictor) Admit(ctx context.Context, h *group.Group, home space.PartitionID, c *space.Command, until time.Time) error {
-	for _, id := range e.crowded(c.Ops) {
+func (e *Evictor) Admit(ctx context.Context, h *group.Group, home space.PartitionID, c *space.Command, until time.Time) error {
+	for _, id := range e.Crowded(c.Ops) {
 		if growth.Of(c.Ops) < growth.Adds || !grows(h, home, c, id) {
 			continue
 		}
@@ -68,12 +69,12 @@ func (e *evictor) Admit(ctx context.Context, h *group.Group, home space.Partitio
 			return err
 		}
 	}
-	e.noteOps(h.ID, c.Ops)
+	e.NoteOps(h.ID, c.Ops)
 	return nil
 }
 
-// crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
-func (e *evictor) crowded(ops []space.Op) (ids []space.ID) {
+// Crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
+func (e *Evictor) Crowded(ops []space.Op) (ids []space.ID) {
 	s := e.spaces()
 	if len(s.pools) == 0 {
 		return nil
@@ -102,7 +103,7 @@ func mayAdd(o *space.Op) int64 {
 }
 
 // spend reports whether a pool is below evictHold, and starts the eviction if it is due.
-func (e *evictor) spend(pool *memoryPool, bytes int64) bool {
+func (e *Evictor) spend(pool *memoryPool, bytes int64) bool {
 	if pool.credit.Add(-bytes) >= 0 {
 		return true
 	}
@@ -114,7 +115,7 @@ func (e *evictor) spend(pool *memoryPool, bytes int64) bool {
 	return used <= pool.percent(evictHold)
 }
 
-func (e *evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
+func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
 	var tried *memoryPool // by the last pass
@@ -144,15 +145,15 @@ func (e *evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) e
 	}
 }
 
-// check starts the eviction if any pool may need it. Leaders call it in each round, for growth that no write has announced.
-func (e *evictor) check() {
+// Check starts the eviction if any pool may need it. Leaders call it in each round, for growth that no write has announced.
+func (e *Evictor) Check() {
 	if slices.ContainsFunc(e.spaces().pools, func(pool *memoryPool) bool { return pool.policy.Deletes() }) {
 		wake.Signal(e.due)
 	}
 }
 
 // run evicts whenever it is due, until the member closes.
-func (e *evictor) run() {
+func (e *Evictor) run() {
 	var samples []eviction.Sample
 	for {
 		select {
@@ -178,15 +179,15 @@ func (e *evictor) run() {
 }
 
 // pass deletes one batch of a pool's entries, and reports whether it has. samples is scratch space.
-func (e *evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
+func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
 	ctx, cancel := context.WithTimeout(e.n.Ctx, evictTime)
 	defer cancel()
 	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
 	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)
 	ownOnly := !pool.leftToOthers.IsZero() && time.Since(pool.leftToOthers) > evictPatience
 	complete := !ownOnly
-	for h := range e.n.replicas() {
-		if !ownOnly || h.serving() != nil {
+	for h := range e.n.cfg.Groups {
+		if !ownOnly || h.Leadership() != nil {
 			var err error
 			samples, err = e.sample(ctx, h, pool, float64(plan.Samples)/float64(max(use.entries, 1)), samples)
 			complete = complete && err == nil
@@ -207,7 +208,7 @@ func (e *evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample)
 var errOldDefinition = errors.New("cluster: a partition has an earlier definition")
 
 // sample appends about the given fraction of a pool's entries in one replica. After an error it may have missed some.
-func (e *evictor) sample(ctx context.Context, h *groupReplica, pool *memoryPool, fraction float64, samples []eviction.Sample) ([]eviction.Sample, error) {
+func (e *Evictor) sample(ctx context.Context, h *group.Group, pool *memoryPool, fraction float64, samples []eviction.Sample) ([]eviction.Sample, error) {
 	var found []space.Candidate
 	var stale error
 	first := len(samples)
@@ -243,7 +244,7 @@ func (e *evictor) sample(ctx context.Context, h *groupReplica, pool *memoryPool,
 
 // propose deletes the victims in the groups that this member leads, and reports whether any command was applied. What
 // fails is chosen again by a later pass.
-func (e *evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
+func (e *Evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
 	byPlace := map[clockHand][]space.Candidate{}
 	for i := range victims {
 		at := clockHand{victims[i].Partition, victims[i].Space}
@@ -251,14 +252,14 @@ func (e *evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
 	}
 	var applied atomic.Bool
 	var wg sync.WaitGroup
-	for h := range e.n.replicas() {
+	for h := range e.n.cfg.Groups {
 		var commands []group.SystemCommand
 		for at, entries := range byPlace {
 			if h.FSM.Partition(at.partition) != nil {
 				commands = append(commands, group.SystemCommand{Partition: at.partition, Command: space.EvictCommand(at.space, entries)})
 			}
 		}
-		if l := h.serving(); l != nil && len(commands) > 0 {
+		if l := h.Leadership(); l != nil && len(commands) > 0 {
 			wg.Go(func() {
 				if err := l.ProposeSystem(ctx, commands); err != nil {
 					h.Log.Debug("an eviction is put off", "err", err)
@@ -272,11 +273,11 @@ func (e *evictor) propose(ctx context.Context, victims []eviction.Sample) bool {
 	return applied.Load()
 }
 
-// evictedCounts returns how many entries this member's replicas have evicted since it started, in one space and in all.
-func (e *evictor) evictedCounts(id space.ID) (inSpace, total uint64) {
+// EvictedCounts returns how many entries this member's replicas have evicted since it started, in one space and in all.
+func (e *Evictor) EvictedCounts(id space.ID) (inSpace, total uint64) {
 	e.counting.Lock()
 	defer e.counting.Unlock()
-	for h := range e.n.replicas() {
+	for h := range e.n.cfg.Groups {
 		for _, p := range h.FSM.All() {
 			if n := p.TakeEvicted(id); n > 0 {
 				e.evicted[id] += n

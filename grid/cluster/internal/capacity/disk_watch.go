@@ -1,7 +1,8 @@
-package cluster
+package capacity
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ const (
 // that: see control.Successors. It probes only while the log's own syncs are slow, or the disk is recorded as slow, so a
 // healthy member writes and sends nothing.
 type diskWatcher struct {
-	n        *localNode
+	n        *Manager
 	detector slowdisk.Detector
 	syncs    meter.Times // at the last look
 }
@@ -48,7 +49,7 @@ func (w *diskWatcher) look() time.Duration {
 	n, earlier := w.n, w.syncs
 	s := n.Cluster.State()
 	slow := control.ExclusionOf(s, n.ID).SlowDisk != 0
-	w.syncs = n.monitor.Syncs.Read()
+	w.syncs = n.cfg.Monitor.Syncs.Read()
 	if s.Level < space.LevelOnePhase || !slow && !w.detector.Suspects() && w.syncs.Since(earlier).Mean() < slowdisk.Floor {
 		return diskWatchEvery
 	}
@@ -66,13 +67,13 @@ func (w *diskWatcher) look() time.Duration {
 }
 
 // fellowVoters returns the other voters of the groups in which a member has a replica.
-func fellowVoters(s *State, self MemberID) (peers []MemberID) {
+func fellowVoters(s *control.State, self control.MemberID) (peers []control.MemberID) {
 	for i := range s.Groups {
 		if _, holds := s.Groups[i].Replica(self); !holds {
 			continue
 		}
 		for _, r := range s.Groups[i].Replicas {
-			if r.Role == Voter && r.Member != self && !slices.Contains(peers, r.Member) {
+			if r.Role == control.Voter && r.Member != self && !slices.Contains(peers, r.Member) {
 				peers = append(peers, r.Member)
 			}
 		}
@@ -81,7 +82,7 @@ func fellowVoters(s *State, self MemberID) (peers []MemberID) {
 }
 
 // probe times a sync here and on the peers at once, so that a disturbance that they share slows all of them.
-func (w *diskWatcher) probe(peers []MemberID) (slowdisk.Probe, error) {
+func (w *diskWatcher) probe(peers []control.MemberID) (slowdisk.Probe, error) {
 	p := slowdisk.Probe{Asked: len(peers)}
 	var mu sync.Mutex // guards p.Peers
 	var wg sync.WaitGroup
@@ -115,7 +116,7 @@ func (w *diskWatcher) record(slow bool, p slowdisk.Probe) {
 }
 
 // syncProbe writes a record to the log's storage, and waits for the disk as an append does.
-func (n *localNode) syncProbe() error {
+func (n *Manager) syncProbe() error {
 	if n.Logs == nil {
 		return nil
 	}
@@ -126,13 +127,15 @@ func (n *localNode) syncProbe() error {
 // this disk as slow.
 const maxDiskProbes = 8
 
-// answerDiskProbe returns how long a sync takes here.
-func (n *localNode) answerDiskProbe() (time.Duration, error) {
+// answerDiskProbe says how long a sync takes here.
+func (n *Manager) answerDiskProbe() ([]byte, error) {
 	defer n.diskProbes.Add(-1)
 	if n.diskProbes.Add(1) > maxDiskProbes {
-		return 0, ErrOverloaded
+		return nil, rpc.ErrOverloaded
 	}
 	began := time.Now()
-	err := n.syncProbe()
-	return time.Since(began), err
+	if err := n.syncProbe(); err != nil {
+		return nil, err
+	}
+	return json.Marshal(time.Since(began))
 }

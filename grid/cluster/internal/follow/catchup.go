@@ -1,8 +1,7 @@
-package cluster
+package follow
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -16,12 +15,12 @@ import (
 const catchUpTime = 750 * time.Millisecond
 
 // catchUpAll lets replicas catch up concurrently, for catchUpTime at most.
-func (n *localNode) catchUpAll(ctx context.Context, replicas iter.Seq[*groupReplica]) {
+func catchUpAll(ctx context.Context, n Node, replicas iter.Seq[*Hub]) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
 	defer cancel()
 	var wg sync.WaitGroup
 	for h := range replicas {
-		wg.Go(func() { n.catchUp(ctx, h) })
+		wg.Go(func() { catchUp(ctx, n, h) })
 	}
 	wg.Wait()
 }
@@ -29,9 +28,9 @@ func (n *localNode) catchUpAll(ctx context.Context, replicas iter.Seq[*groupRepl
 // catchUp waits until a replica has applied everything that its leader has applied so far. The
 // leader acknowledges a write before the followers learn that it is committed, so without this a
 // client could miss its own write in a snapshot or a poll.
-func (n *localNode) catchUp(ctx context.Context, h *groupReplica) {
-	for h.serving() == nil {
-		if index, ok := h.hub.leader.get(ctx, func() (uint64, bool) { return n.leaderApplied(ctx, h) }); ok {
+func catchUp(ctx context.Context, n Node, h *Hub) {
+	for h.Leadership() == nil {
+		if index, ok := h.leader.get(ctx, func() (uint64, bool) { return n.LeaderApplied(ctx, h.Group) }); ok {
 			_ = h.Raft.WaitApplied(ctx, index) // after a timeout, the rest arrives as changes
 			return
 		}
@@ -39,29 +38,6 @@ func (n *localNode) catchUp(ctx context.Context, h *groupReplica) {
 			return
 		}
 	}
-}
-
-// leaderApplied asks a group's leader for its applied index. It uses the status, in which members
-// of every release report it.
-func (n *localNode) leaderApplied(ctx context.Context, h *groupReplica) (index uint64, ok bool) {
-	name := MemberID(h.Raft.Status().Leader.Member)
-	if name == "" {
-		return 0, false
-	}
-	leader, err := n.Router().Member(ctx, name)
-	if err != nil {
-		return 0, false
-	}
-	var status statusView
-	if answer, err := leader.Inspect(ctx, "status"); err != nil || json.Unmarshal(answer, &status) != nil {
-		return 0, false
-	}
-	for _, g := range status.Groups {
-		if g.Group == h.ID {
-			return g.Applied, g.Serving
-		}
-	}
-	return 0, false
 }
 
 // leaderIndex batches the requests for the leader's applied index of streams that start together.

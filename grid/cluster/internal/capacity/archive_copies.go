@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -29,10 +30,10 @@ func archiveSeq(c *group.Hosted) (least space.Seq) {
 	return least
 }
 
-// storeHasArchive reports whether this member's store, whose watermarks are marks, has caught up with
+// StoreHasArchive reports whether this member's store, whose watermarks are marks, has caught up with
 // the partition's archived entries. Once it has, the result stays true, since any store lags briefly.
 // Only the apply goroutine may call it.
-func storeHasArchive(c *group.Hosted, marks map[space.PartitionID]space.Seq, doubted bool) bool {
+func StoreHasArchive(c *group.Hosted, marks map[space.PartitionID]space.Seq, doubted bool) bool {
 	if c.StoreBacked.Load() && !doubted { // the partition was loaded from this store
 		c.ArchiveStored.Store(true)
 	}
@@ -48,14 +49,14 @@ func storeHasArchive(c *group.Hosted, marks map[space.PartitionID]space.Seq, dou
 
 // replicaPartition identifies one partition in the store of one replica.
 type replicaPartition struct {
-	replica   Replica
+	replica   control.Replica
 	partition space.PartitionID
 }
 
-// allStoresHaveArchive reports whether the stores of all these replicas have caught up with the
+// AllStoresHaveArchive reports whether the stores of all these replicas have caught up with the
 // archived entries. It ignores members that have no store, and members that appear dead, since
 // waiting for them would never end.
-func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica) bool {
+func (a *Archiver) AllStoresHaveArchive(ctx context.Context, replicas []control.Replica) bool {
 	need := map[space.PartitionID]space.Seq{}
 	err := a.Raft.Inspect(ctx, func() {
 		for id, p := range a.FSM.All() {
@@ -85,8 +86,8 @@ func (a *archiver) allStoresHaveArchive(ctx context.Context, replicas []Replica)
 
 // storeHas reports whether a replica's store has reached the changes in need. A partition counts for
 // good once it has caught up, because a store may always lag a little.
-func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.PartitionID]space.Seq) bool {
-	marks, keeps, err := a.reportOf(ctx, r.Member)
+func (a *Archiver) storeHas(ctx context.Context, r control.Replica, need map[space.PartitionID]space.Seq) bool {
+	marks, keeps, err := a.ReportOf(ctx, r.Member)
 	if err != nil {
 		return false
 	}
@@ -103,11 +104,11 @@ func (a *archiver) storeHas(ctx context.Context, r Replica, need map[space.Parti
 	return true
 }
 
-// reportOf asks a member for its store's watermarks for the group's partitions, and whether it has a
+// ReportOf asks a member for its store's watermarks for the group's partitions, and whether it has a
 // store at all.
-func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Watermark, keeps bool, err error) {
-	if m == a.name {
-		return a.member.report(a.ID), a.hasStore, nil
+func (a *Archiver) ReportOf(ctx context.Context, m control.MemberID) (marks []space.Watermark, keeps bool, err error) {
+	if m == a.member.ID {
+		return a.member.report(a.ID), a.member.cfg.Store != nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, membership.CallTime)
 	defer cancel()
@@ -118,4 +119,49 @@ func (a *archiver) reportOf(ctx context.Context, m MemberID) (marks []space.Wate
 		return nil, false, err
 	}
 	return decodeReport(b)
+}
+
+// report returns the store's watermark for each partition of a group, in partition order.
+func (n *Manager) report(g control.GroupID) []space.Watermark {
+	h := n.node.Replica(g)
+	if h == nil || n.cfg.Store == nil {
+		return nil
+	}
+	marks := n.cfg.Store.Watermarks()
+	var out []space.Watermark
+	for _, p := range group.SortedPartitions(h.FSM.All()) {
+		// The sink id is not needed here, so the field carries the partition id.
+		out = append(out, space.Watermark{Sink: space.SinkID(p.ID()), Seq: marks[p.ID()]})
+	}
+	return out
+}
+
+func encodeReport(marks []space.Watermark, keeps bool) []byte {
+	e := &codec.Encoder{}
+	codec.PutList(e, marks, func(e *codec.Encoder, w *space.Watermark) {
+		e.Uint(uint64(w.Sink))
+		e.Uint(uint64(w.Seq))
+	})
+	e.Bool(keeps)
+	return e.B
+}
+
+// decodeReport decodes a member's store watermarks, and whether it has a store at all.
+func decodeReport(b []byte) (marks []space.Watermark, keeps bool, err error) {
+	d := &codec.Decoder{B: b}
+	marks = codec.List(d, control.MaxPartitions, func(d *codec.Decoder) space.Watermark {
+		return space.Watermark{Sink: space.SinkID(d.Uint(control.MaxPartitions - 1)), Seq: space.Seq(d.Uint(codec.NoLimit))}
+	})
+	keeps = d.Bool()
+	return marks, keeps, rpc.Damaged(d.Done())
+}
+
+// answerReport serves another member's ReportOf.
+func (n *Manager) answerReport(body []byte) ([]byte, error) {
+	d := &codec.Decoder{B: body}
+	g := control.GroupID(d.Uint(control.GroupLimit))
+	if err := d.Done(); err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	return encodeReport(n.report(g), n.cfg.Store != nil), nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package follow
 
 import (
 	"context"
@@ -20,9 +20,9 @@ func (s *followStream) archivedEntries(ctx context.Context, pl *followCursor, p 
 		inImage[string(e.Key)] = struct{}{}
 		return true
 	})
-	q := Browse{Space: id, Partition: pl.id, Since: p.StoreSeq(img.Seq()), Limit: rpc.MaxMatched}
+	q := rpc.Browse{Space: id, Partition: pl.id, Since: p.StoreSeq(img.Seq()), Limit: rpc.MaxMatched}
 	for more := true; more; more = len(q.Behind) > 0 {
-		page, err := pl.h.archiver.browse(ctx, p, &q)
+		page, _, err := pl.h.archive.Browse(ctx, p, &q)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package cluster
+package follow
 
 import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"

@@ -1,8 +1,9 @@
-package cluster
+package follow
 
 import (
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -26,7 +27,7 @@ type viewFilter struct {
 	unreported bool // a position has advanced since the last marks
 }
 
-func newViewFilter(state *State, id space.ID, o *rpc.ViewOptions) (*viewFilter, error) {
+func newViewFilter(state *control.State, id space.ID, o *rpc.ViewOptions) (*viewFilter, error) {
 	entries, err := state.NewFilter(id, o.Template, o.Predicate)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package cluster
+package cuts
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -17,29 +18,29 @@ import (
 )
 
 // take makes a cut. One leader makes them all, so that they are shared and paced.
-func (s *snapshotServer) take(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	if _, _, err := s.n.leading(group.Coordinator); err != nil {
+func (s *Server) take(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	if _, _, err := s.n.Leading(group.Coordinator); err != nil {
 		return nil, err
 	}
 	ctx, cancel := router.Bounded(access.With(ctx, nil))
 	defer cancel()
-	defer context.AfterFunc(s.n.Ctx, cancel)()
+	defer context.AfterFunc(s.ctx, cancel)()
 	reply, err := s.coordinator.Take(ctx, q.Spaces)
-	if s.n.Ctx.Err() != nil {
-		return nil, &NotLeaderError{Group: group.Coordinator}
+	if s.ctx.Err() != nil {
+		return nil, &rpc.NotLeaderError{Group: group.Coordinator}
 	}
 	return reply, err
 }
 
 // probe confirms that this member leads a group, and reports for how long no transaction across
 // partitions has been under way in it.
-func (s *snapshotServer) probe(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	reply := &snapshot.Reply{Member: string(s.n.ID), Quiet: math.MaxInt64}
-	if state := s.n.Cluster.State(); state.Formed() && !slices.Contains(state.Table, GroupID(q.Group)) {
+func (s *Server) probe(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	reply := &snapshot.Reply{Member: string(s.name), Quiet: math.MaxInt64}
+	if state := s.n.State(); state.Formed() && !slices.Contains(state.Table, control.GroupID(q.Group)) {
 		reply.Quiet = 0 // the caller's table is stale, and the group may be retired
 		return reply, nil
 	}
-	h, l, err := s.n.leading(GroupID(q.Group))
+	h, l, err := s.n.Leading(control.GroupID(q.Group))
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +57,8 @@ func (s *snapshotServer) probe(ctx context.Context, q *snapshot.Request) (*snaps
 
 // pausedGroup is a group between the two rounds of a cut.
 type pausedGroup struct {
-	h        *groupReplica
-	l        *leadership
+	h        Replica
+	l        *group.Leadership
 	spaces   []space.ID
 	captures map[space.PartitionID]*capture
 	resume   func()
@@ -78,7 +79,7 @@ type pauseTable struct {
 
 type pauseKey struct {
 	cut   uint64
-	group GroupID
+	group control.GroupID
 }
 
 // add keeps a group paused for at most the given time.
@@ -120,12 +121,12 @@ func (t *pauseTable) abort(cut uint64) {
 }
 
 // pause is the first round of a cut: it stops a group's state machine and captures its partitions.
-func (s *snapshotServer) pause(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	h, l, err := s.n.leading(GroupID(q.Group))
+func (s *Server) pause(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	h, l, err := s.n.Leading(control.GroupID(q.Group))
 	if err != nil {
 		return nil, err
 	}
-	if err := h.expireDue(ctx, l); err != nil {
+	if err := expireDue(ctx, h.Group, l); err != nil {
 		return nil, err
 	}
 	g := &pausedGroup{h: h, l: l, spaces: q.Spaces, captures: map[space.PartitionID]*capture{}}
@@ -147,7 +148,7 @@ func (s *snapshotServer) pause(ctx context.Context, q *snapshot.Request) (*snaps
 }
 
 // expireDue commits the expiry of the leases that have ended on the leader's clock, as a read does.
-func (h *groupReplica) expireDue(ctx context.Context, l *leadership) error {
+func expireDue(ctx context.Context, h *group.Group, l *group.Leadership) error {
 	var due []group.SystemCommand
 	err := h.Inspect(ctx, func() {
 		for id, p := range h.FSM.All() {
@@ -164,12 +165,15 @@ func (h *groupReplica) expireDue(ctx context.Context, l *leadership) error {
 
 // resume is the second round. It begins after all groups have paused, so a group that is still paused
 // and still led by this member stood still at the same instant as the others.
-func (s *snapshotServer) resume(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
-	g := s.pauses.resume(pauseKey{q.Cut, GroupID(q.Group)})
+func (s *Server) resume(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	g := s.pauses.resume(pauseKey{q.Cut, control.GroupID(q.Group)})
 	if g == nil {
 		return &snapshot.Reply{Lost: "the pause ended before all leaders had answered"}, nil
 	}
-	err := g.h.confirm(ctx, g.l)
+	err := g.h.Logged(ctx)
+	if err == nil {
+		err = g.l.ConfirmLead(ctx)
+	}
 	if err == nil {
 		err = g.include(ctx, q.Committed)
 	}
@@ -209,7 +213,7 @@ func (g *pausedGroup) include(ctx context.Context, committed []space.TxnID) erro
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: finish transactions for a snapshot: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+		return fmt.Errorf("%w: finish transactions for a snapshot: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }

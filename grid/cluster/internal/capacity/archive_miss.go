@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -29,8 +29,8 @@ const (
 	maxBacklogScan = 1 << 16
 )
 
-// rowFinder is implemented by a NodeConfig.Sinks whose member has readers.
-type rowFinder interface {
+// RowFinder is implemented by a NodeConfig.Sinks whose member has readers.
+type RowFinder interface {
 	// FindRows looks up keys of a reader's space, and returns the rows and the lease that they get.
 	FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]source.Row, time.Duration, error)
 }
@@ -41,7 +41,7 @@ type rowFinder interface {
 // through the partition, which decides whether they are still valid.
 type missLoader struct {
 	*group.Group
-	rows    rowFinder // nil if the member has no readers
+	rows    RowFinder // nil if the member has no readers
 	workers sync.WaitGroup
 
 	mu     sync.Mutex // guards queues, and the start of workers
@@ -50,11 +50,17 @@ type missLoader struct {
 
 // missQueue holds the look-ups of one space.
 type missQueue struct {
-	waiting []Get
+	waiting []rpc.Get
 	done    map[string]chan struct{} // by key, for those waiting or in flight
 	running bool
 	began   time.Time // of the query in flight
 	failed  time.Time // of the last query that failed
+}
+
+// LoadRows returns when the partitions have an answer for those gets that miss in a space which a reader loads on a miss.
+// Their keys share queries.
+func (a *Archiver) LoadRows(ctx context.Context, l *group.Leadership, gets []rpc.Get) error {
+	return a.misses.load(ctx, l, gets)
 }
 
 // close waits for the workers. The replica's context must have ended.
@@ -66,12 +72,12 @@ func (m *missLoader) close() {
 }
 
 // loadFor loads the rows that commands need, before they are proposed.
-func (m *missLoader) loadFor(ctx context.Context, l *group.Leadership, subs []Submission) {
-	var gets []Get
+func (m *missLoader) loadFor(ctx context.Context, l *group.Leadership, subs []rpc.Submission) {
+	var gets []rpc.Get
 	for p, ops := range m.FSM.OpsIn(subs, (*group.Hosted).LoadsOnMiss) {
 		for j := range ops {
 			if o := &ops[j]; p.NeedsRow(o) {
-				gets = append(gets, Get{Partition: p.ID(), Space: o.Space, Key: o.Key})
+				gets = append(gets, rpc.Get{Partition: p.ID(), Space: o.Space, Key: o.Key})
 			}
 		}
 	}
@@ -79,7 +85,7 @@ func (m *missLoader) loadFor(ctx context.Context, l *group.Leadership, subs []Su
 }
 
 // read answers a get that has missed. A follower refers to the leader.
-func (m *missLoader) read(ctx context.Context, p *group.Hosted, get *Get, found *Found) error {
+func (m *missLoader) read(ctx context.Context, p *group.Hosted, get *rpc.Get, found *rpc.Found) error {
 	for {
 		if found.Entry, found.Code = p.Get(get.Space, get.Key); found.Code != space.CodeArchived {
 			return nil
@@ -88,7 +94,7 @@ func (m *missLoader) read(ctx context.Context, p *group.Hosted, get *Get, found 
 		if l == nil || m.FSM.Partition(get.Partition) != p {
 			return m.NotLeader()
 		}
-		if err := m.load(ctx, l, []Get{*get}); err != nil {
+		if err := m.load(ctx, l, []rpc.Get{*get}); err != nil {
 			return err
 		}
 	}
@@ -96,7 +102,7 @@ func (m *missLoader) read(ctx context.Context, p *group.Hosted, get *Get, found 
 
 // load returns when the partitions have an answer for those gets that miss. If the database gives
 // none within missWait, the answer is space.CodeUnreachable.
-func (m *missLoader) load(ctx context.Context, l *group.Leadership, gets []Get) error {
+func (m *missLoader) load(ctx context.Context, l *group.Leadership, gets []rpc.Get) error {
 	if gets = m.missing(gets); len(gets) == 0 {
 		return nil
 	}
@@ -122,13 +128,13 @@ func (m *missLoader) load(ctx context.Context, l *group.Leadership, gets []Get) 
 		ops[i] = m.result(&gets[i], 0, space.CodeUnreachable)
 	}
 	if err := errors.Join(ctx.Err(), m.install(ctx, l, gets, ops)); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, rpc.WithoutDoubt(err))
+		return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	return nil
 }
 
 // missing returns the gets that need a look-up.
-func (m *missLoader) missing(gets []Get) (left []Get) {
+func (m *missLoader) missing(gets []rpc.Get) (left []rpc.Get) {
 	for _, get := range gets {
 		if p := m.FSM.Partition(get.Partition); p != nil && p.LoadsOnMiss() && p.NeedsRow(&space.Op{Code: space.OpRead, Space: get.Space, Key: get.Key}) {
 			left = append(left, get)
@@ -139,7 +145,7 @@ func (m *missLoader) missing(gets []Get) (left []Get) {
 
 // enqueue queues look-ups, and returns a channel for each that is closed when it ends. It leaves out
 // those of a space whose queue is full, or whose database is failing or hangs.
-func (m *missLoader) enqueue(gets []Get) (flights []chan struct{}) {
+func (m *missLoader) enqueue(gets []rpc.Get) (flights []chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.rows == nil {
@@ -173,7 +179,7 @@ func (m *missLoader) enqueue(gets []Get) (flights []chan struct{}) {
 }
 
 // work runs the queries of a space until its queue is empty.
-func (m *missLoader) work(rows rowFinder, q *missQueue) {
+func (m *missLoader) work(rows RowFinder, q *missQueue) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for len(q.waiting) > 0 {
@@ -196,7 +202,7 @@ func (m *missLoader) work(rows rowFinder, q *missQueue) {
 }
 
 // lookUp asks the database for keys of one space, and proposes the results.
-func (m *missLoader) lookUp(finder rowFinder, gets []Get) error {
+func (m *missLoader) lookUp(finder RowFinder, gets []rpc.Get) error {
 	l := m.Leadership()
 	if l == nil || len(gets) == 0 {
 		return nil
@@ -207,7 +213,7 @@ func (m *missLoader) lookUp(finder rowFinder, gets []Get) error {
 	if err != nil {
 		return err
 	}
-	var decided []Get
+	var decided []rpc.Get
 	var ops []space.Op
 	var keys [][]byte
 	for i := range gets {
@@ -232,7 +238,7 @@ func (m *missLoader) lookUp(finder rowFinder, gets []Get) error {
 }
 
 // result returns the operation that reports a look-up without a row.
-func (m *missLoader) result(get *Get, since space.Seq, code space.Code) space.Op {
+func (m *missLoader) result(get *rpc.Get, since space.Seq, code space.Code) space.Op {
 	o := space.Op{Code: space.OpLoadRow, Space: get.Space, Key: get.Key, Match: since, Limit: int(code)}
 	if p := m.FSM.Partition(get.Partition); p != nil {
 		o.Target = p.Source(get.Space).Number
@@ -262,7 +268,7 @@ func fillResults(ops []space.Op, rows []source.Row, lease time.Duration) {
 }
 
 // install proposes results, each as a command of its own in the partition of its get.
-func (m *missLoader) install(ctx context.Context, l *group.Leadership, gets []Get, ops []space.Op) error {
+func (m *missLoader) install(ctx context.Context, l *group.Leadership, gets []rpc.Get, ops []space.Op) error {
 	commands := make([]group.SystemCommand, len(ops))
 	for i := range ops {
 		commands[i] = group.SystemCommand{Partition: gets[i].Partition, Command: space.Command{Ops: ops[i : i+1]}}
@@ -279,7 +285,7 @@ type sinkBacklog struct {
 }
 
 // backlogs returns the backlog of each partition of gets, which are of one space.
-func (m *missLoader) backlogs(ctx context.Context, gets []Get) (map[space.PartitionID]sinkBacklog, error) {
+func (m *missLoader) backlogs(ctx context.Context, gets []rpc.Get) (map[space.PartitionID]sinkBacklog, error) {
 	id, statuses := gets[0].Space, map[*group.Hosted]space.Status{}
 	err := m.Raft.Inspect(ctx, func() {
 		for i := range gets {
@@ -338,26 +344,4 @@ func unwrittenKeys(p *space.Partition, id space.ID, written space.Watermark, to 
 		from = changes[len(changes)-1].Seq
 	}
 	return keys
-}
-
-// admitSourced checks a command against the readers of its spaces. A write to a read-only space is
-// refused here, where the error can name the reader, unless other operations of the command would
-// succeed without it. Apply refuses it in any case.
-func admitSourced(s *State, p *group.Hosted, c *space.Command) error {
-	for i := range c.Ops {
-		o := &c.Ops[i]
-		if o.Code >= space.OpPutRow && o.Code <= space.OpSweepRows {
-			// A replica of an earlier release would not know the operation, but has no such space either.
-			if src := p.Source(o.Space); src.Number != o.Target || src == (space.Source{}) {
-				return fmt.Errorf("%w: space %d is not tied to this reader here", ErrUnavailable, o.Space)
-			}
-		} else if len(s.Readers) > 0 && (len(c.Ops) == 1 || !c.Independent) {
-			if def, ok := s.SpaceByID(o.Space); ok {
-				if err := def.Refusal(o); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package follow
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
@@ -26,62 +28,14 @@ const (
 	followAgain = 50 * time.Millisecond
 )
 
-// followHub tracks the change streams on a group's partitions. The client of such a stream is
-// called a subscriber here, to distinguish it from a raft follower.
-type followHub struct {
-	leader leaderIndex
-
-	mu struct {
-		sync.Mutex
-		streams map[*followStream]struct{}
-		closed  bool
-	}
-}
-
-// changed wakes the streams of the given partitions. It runs on the apply goroutine and never waits
-// for a subscriber.
-func (b *followHub) changed(touched []space.PartitionID) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for s := range b.mu.streams {
-		s.touch(touched)
-	}
-}
-
-// replaced makes all streams recheck all their partitions.
-func (b *followHub) replaced() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for s := range b.mu.streams {
-		s.touchAll()
-	}
-}
-
-// close rejects new streams, and wakes the existing ones so that they end.
-func (b *followHub) close() {
-	b.mu.Lock()
-	b.mu.closed = true
-	b.mu.Unlock()
-	b.replaced()
-}
-
-func (b *followHub) join(s *followStream) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.mu.closed {
-		return false
-	}
-	if b.mu.streams == nil {
-		b.mu.streams = map[*followStream]struct{}{}
-	}
-	b.mu.streams[s] = struct{}{}
-	return true
-}
-
-func (b *followHub) leave(s *followStream) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.mu.streams, s)
+// Node is what the streams need of their member.
+type Node interface {
+	// State returns the member's control state.
+	State() *control.State
+	// Hub returns the hub of the member's replica of a group, or nil if it has none that may be read.
+	Hub(g control.GroupID) *Hub
+	// LeaderApplied asks a group's leader for the index of the last log entry that it has applied.
+	LeaderApplied(ctx context.Context, h *group.Group) (index uint64, ok bool)
 }
 
 // followStream is the state of one subscriber: its position in each partition, and the partitions
@@ -90,10 +44,10 @@ type followStream struct {
 	space       space.ID
 	skipArchive []space.ID // see FollowRequest
 	elements    bool       // likewise
-	control     func() *State
+	control     func() *control.State
 	view        *viewFilter // nil unless the subscriber is a view
 
-	send func(FollowItem) error
+	send func(rpc.FollowItem) error
 	at   map[space.PartitionID]*followCursor
 	wake chan struct{} // capacity 1
 	buf  []space.Change
@@ -106,7 +60,7 @@ type followStream struct {
 
 // followCursor is a subscriber's position in one partition.
 type followCursor struct {
-	h  *groupReplica
+	h  *Hub
 	id space.PartitionID
 	// begun is set once FollowReady is sent, with or without a snapshot.
 	begun bool
@@ -157,48 +111,47 @@ func (s *followStream) take() []space.PartitionID {
 // errFollowMoved ends a stream after the subscriber has been sent FollowMoved.
 var errFollowMoved = errors.New("cluster: a partition moved away")
 
-func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
+// Serve sends the partitions that a subscriber asks for, and then their changes. It returns when ctx ends, when send
+// fails, or after it has told the subscriber that a partition is no longer here.
+func Serve(ctx context.Context, n Node, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
 	s := &followStream{
-		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.Cluster.State,
+		space: req.Space, skipArchive: req.SkipArchive, elements: req.Elements && req.View == nil, control: n.State,
 		send: send, at: make(map[space.PartitionID]*followCursor, len(req.From)), wake: make(chan struct{}, 1),
 	}
 	s.mu.dirty = map[space.PartitionID]struct{}{}
 	if req.View != nil {
-		if err := checkViewPlacement(n.Cluster.State(), &req); err != nil {
-			return err
-		}
 		var err error
-		if s.view, err = newViewFilter(n.Cluster.State(), req.Space, req.View); err != nil {
+		if s.view, err = newViewFilter(n.State(), req.Space, req.View); err != nil {
 			return err
 		}
 	}
-	groups := map[*groupReplica]struct{}{}
-	table := n.Cluster.State().Table
+	groups := map[*Hub]struct{}{}
+	table := n.State().Table
 	for _, f := range req.From {
-		var h *groupReplica
+		var h *Hub
 		if int(f.Partition) < len(table) {
-			h = n.replicaOf(table[f.Partition])
+			h = n.Hub(table[f.Partition])
 		}
-		if h == nil || h.current(f.Partition) == nil {
-			return send(FollowItem{Kind: FollowMoved, Partition: f.Partition})
+		if h == nil || h.Current(f.Partition) == nil {
+			return send(rpc.FollowItem{Kind: rpc.FollowMoved, Partition: f.Partition})
 		}
 		s.at[f.Partition] = &followCursor{h: h, id: f.Partition, at: f.After, now: f.Now}
 		groups[h] = struct{}{}
 	}
 	defer func() {
 		for h := range groups {
-			h.hub.leave(s)
+			h.leave(s)
 		}
 	}()
 	for h := range groups {
-		if !h.hub.join(s) {
-			return send(FollowItem{Kind: FollowMoved, Partition: req.From[0].Partition})
+		if !h.join(s) {
+			return send(rpc.FollowItem{Kind: rpc.FollowMoved, Partition: req.From[0].Partition})
 		}
 	}
 	// A stream that starts "now" does not wait, because it would skip the writes made in the
 	// meantime.
-	if !slices.ContainsFunc(req.From, func(f FollowFrom) bool { return f.Now }) {
-		n.catchUpAll(ctx, maps.Keys(groups))
+	if !slices.ContainsFunc(req.From, func(f rpc.FollowFrom) bool { return f.Now }) {
+		catchUpAll(ctx, n, maps.Keys(groups))
 	}
 	s.touchAll()
 	err := s.run(ctx)
@@ -270,7 +223,7 @@ func (s *followStream) mark(silence time.Duration) error {
 		if !pl.begun || pl.told == pl.at.Seq || time.Since(pl.since) < silence {
 			continue
 		}
-		if err := s.changes(pl, nil, pl.h.current(pl.id)); err != nil {
+		if err := s.changes(pl, nil, pl.h.Current(pl.id)); err != nil {
 			return err
 		}
 	}
@@ -281,9 +234,9 @@ func (s *followStream) mark(silence time.Duration) error {
 // subscriber has seen more than this replica has applied.
 func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead bool, err error) {
 	for {
-		p := pl.h.current(pl.id)
+		p := pl.h.Current(pl.id)
 		if p == nil || pl.h.Ctx.Err() != nil {
-			return false, errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
+			return false, errors.Join(errFollowMoved, s.send(rpc.FollowItem{Kind: rpc.FollowMoved, Partition: pl.id}))
 		}
 		if !pl.begun {
 			if err := s.begin(ctx, pl, p); err != nil {
@@ -340,7 +293,7 @@ func (s *followStream) pick(pl *followCursor, changes []space.Change) (wanted []
 // changes sends a possibly empty list of changes, and the position after them.
 func (s *followStream) changes(pl *followCursor, changes []space.Change, p *group.Hosted) error {
 	pl.told, pl.since = pl.at.Seq, time.Now()
-	it := FollowItem{Kind: FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
+	it := rpc.FollowItem{Kind: rpc.FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
 	if n := len(changes); n > 0 {
 		if wall := p.EpochInfo().ZeroAt(changes[n-1].Seq); wall != 0 {
 			it.Wall = wall + int64(changes[n-1].At)
@@ -352,7 +305,7 @@ func (s *followStream) changes(pl *followCursor, changes []space.Change, p *grou
 // reset tells the subscriber that the stream cannot resume from its position.
 func (s *followStream) reset(pl *followCursor, reason string) error {
 	pl.begun, pl.now, pl.at = false, false, space.Position{}
-	return s.send(FollowItem{Kind: FollowReset, Partition: pl.id, Reason: reason})
+	return s.send(rpc.FollowItem{Kind: rpc.FollowReset, Partition: pl.id, Reason: reason})
 }
 
 // begin sends a snapshot if the subscriber needs one, and then the position from which changes
@@ -374,7 +327,7 @@ func (s *followStream) begin(ctx context.Context, pl *followCursor, p *group.Hos
 		}
 	}
 	pl.begun, pl.told, pl.since = true, pl.at.Seq, time.Now()
-	return s.send(FollowItem{Kind: FollowReady, Partition: pl.id, Position: pl.at})
+	return s.send(rpc.FollowItem{Kind: rpc.FollowReady, Partition: pl.id, Position: pl.at})
 }
 
 // snapshot sends a point-in-time snapshot of a partition's entries, and moves the cursor to that
@@ -384,7 +337,7 @@ func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 	var img *space.Image
 	var wanted, archived []space.ID
 	err := pl.h.Cut(ctx, func() {
-		if p = pl.h.current(pl.id); p == nil {
+		if p = pl.h.Current(pl.id); p == nil {
 			return
 		}
 		img = p.Image()
@@ -399,7 +352,7 @@ func (s *followStream) snapshot(ctx context.Context, pl *followCursor) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil || img == nil:
-		return errors.Join(errFollowMoved, s.send(FollowItem{Kind: FollowMoved, Partition: pl.id}))
+		return errors.Join(errFollowMoved, s.send(rpc.FollowItem{Kind: rpc.FollowMoved, Partition: pl.id}))
 	}
 	for _, id := range wanted {
 		err := s.entries(ctx, pl, img, id, func(yield func(space.Entry) bool) { img.Scan(id, yield) })
@@ -436,7 +389,7 @@ func (s *followStream) entries(ctx context.Context, pl *followCursor, img *space
 	size := 0
 	flush := func() bool {
 		if len(page) > 0 {
-			failed = s.send(FollowItem{Kind: FollowEntries, Partition: pl.id, Space: id, Position: pl.at, Entries: page})
+			failed = s.send(rpc.FollowItem{Kind: rpc.FollowEntries, Partition: pl.id, Space: id, Position: pl.at, Entries: page})
 			if failed == nil {
 				failed = s.snapshotElements(ctx, pl, img, id, page)
 			}

@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -35,9 +37,9 @@ type refillScan struct {
 	rest   uint64 // the scan pauses until this round
 }
 
-// refill loads archived entries of spaces that have room for them. round is the number of the
+// Refill loads archived entries of spaces that have room for them. round is the number of the
 // leader's current round. refill runs last in a round, because an unresponsive store blocks it.
-func (a *archiver) refill(ctx context.Context, l *group.Leadership, round uint64) error {
+func (a *Archiver) Refill(ctx context.Context, l *group.Leadership, round uint64) error {
 	s := a.Control.State()
 	begun := time.Now()
 	for _, p := range a.FSM.All() {
@@ -72,7 +74,7 @@ type refillRoom struct {
 }
 
 // roomOf returns the room for the archived entries of a space, and none if there are no such entries.
-func (a *archiver) roomOf(p *space.Partition, id space.ID, partitions int) refillRoom {
+func (a *Archiver) roomOf(p *space.Partition, id space.ID, partitions int) refillRoom {
 	if p.ArchivedCount(id) == 0 || a.member.shortOfMemory() {
 		return refillRoom{}
 	}
@@ -92,12 +94,12 @@ func (a *archiver) roomOf(p *space.Partition, id space.ID, partitions int) refil
 }
 
 // refillSome advances a scan by one page.
-func (a *archiver) refillSome(ctx context.Context, l *group.Leadership, round uint64, p *group.Hosted, id space.ID, room refillRoom) error {
+func (a *Archiver) refillSome(ctx context.Context, l *group.Leadership, round uint64, p *group.Hosted, id space.ID, room refillRoom) error {
 	at := clockHand{p.ID(), id}
 	walk := a.refills[at]
-	q := Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
-	var b Browsed
-	seq, err := a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(id) }, func(ctx context.Context, m MemberID) (pos space.Position, err error) {
+	q := rpc.Browse{Space: id, Partition: p.ID(), Behind: walk.behind, Limit: refillPage}
+	var b rpc.Browsed
+	seq, err := a.askStores(ctx, p, func() space.Seq { return p.ArchivedAt(id) }, func(ctx context.Context, m control.MemberID) (pos space.Position, err error) {
 		b, pos, err = a.member.browse(ctx, m, &q)
 		return pos, err
 	})
@@ -126,7 +128,7 @@ func (a *archiver) refillSome(ctx context.Context, l *group.Leadership, round ui
 
 // missingOf returns the entries of a page that are not in memory, as many as there is room for. It also returns the
 // last key scanned, which is nil after the last page. It stops behind an entry that is too large, and reports that.
-func missingOf(p *space.Partition, id space.ID, b *Browsed, room refillRoom) (stored []space.Stored, behind []byte, tooLarge bool) {
+func missingOf(p *space.Partition, id space.ID, b *rpc.Browsed, room refillRoom) (stored []space.Stored, behind []byte, tooLarge bool) {
 	size := int64(0)
 	for _, e := range b.Entries {
 		if size >= room.wanted {

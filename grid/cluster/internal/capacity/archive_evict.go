@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -30,10 +31,10 @@ type clockHand struct {
 	space     space.ID
 }
 
-// evict reloads archived entries that have become hot, and then evicts entries of spaces that are
+// Evict reloads archived entries that have become hot, and then evicts entries of spaces that are
 // near their memory limit. It uses the CLOCK (second chance) algorithm: the scan cycles through a
 // space and skips an entry once if it was used since the last pass.
-func (a *archiver) evict(ctx context.Context, l *group.Leadership) error {
+func (a *Archiver) Evict(ctx context.Context, l *group.Leadership) error {
 	if err := a.reloadHot(ctx, l); err != nil {
 		return err
 	}
@@ -97,7 +98,7 @@ func allPinned(ctx context.Context, h *group.Group, id space.ID) (bool, error) {
 	return true, nil
 }
 
-func (a *archiver) victims(ctx context.Context, p *group.Hosted, id space.ID, bytes int64) (space.Command, error) {
+func (a *Archiver) victims(ctx context.Context, p *group.Hosted, id space.ID, bytes int64) (space.Command, error) {
 	at := clockHand{p.ID(), id}
 	var orders []uint64
 	err := a.Raft.Inspect(ctx, func() {
@@ -118,7 +119,16 @@ type accessTracker struct {
 	reads sync.Map // space.ID to *readCounters
 
 	mu     sync.Mutex
-	wanted []Get // archived entries that were read more than once
+	wanted []rpc.Get // archived entries that were read more than once
+}
+
+// NoteHit records a read that was served from memory, in a partition that archives.
+func (a *Archiver) NoteHit(get *rpc.Get) { a.recency.hit(get) }
+
+// Reads returns how many reads by key of a space were served from memory, and how many went to the archive.
+func (a *Archiver) Reads(id space.ID) (hits, misses uint64) {
+	reads := a.recency.readsOf(id)
+	return reads.hits.Load(), reads.misses.Load()
 }
 
 // readCounters counts the reads by key of one space.
@@ -144,7 +154,7 @@ func (r *accessTracker) at(id space.ID, key []byte) (*atomic.Uint32, uint32) {
 }
 
 // used marks entries as recently used.
-func (r *accessTracker) used(gets []Get) {
+func (r *accessTracker) used(gets []rpc.Get) {
 	for i := range gets {
 		if mark, v := r.at(gets[i].Space, gets[i].Key); mark.Load() != v {
 			mark.Store(v)
@@ -153,14 +163,14 @@ func (r *accessTracker) used(gets []Get) {
 }
 
 // hit records a read that was served from memory.
-func (r *accessTracker) hit(get *Get) {
+func (r *accessTracker) hit(get *rpc.Get) {
 	r.readsOf(get.Space).hits.Add(1)
-	r.used([]Get{*get})
+	r.used([]rpc.Get{*get})
 }
 
 // missed records a read that went to the archive. An entry that is found there for the second time is
 // queued for reloadHot.
-func (r *accessTracker) missed(get *Get, found bool) {
+func (r *accessTracker) missed(get *rpc.Get, found bool) {
 	r.readsOf(get.Space).misses.Add(1)
 	if !found {
 		return
@@ -172,7 +182,7 @@ func (r *accessTracker) missed(get *Get, found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.wanted) < maxWanted {
-		r.wanted = append(r.wanted, Get{Partition: get.Partition, Space: get.Space, Key: append([]byte(nil), get.Key...)})
+		r.wanted = append(r.wanted, rpc.Get{Partition: get.Partition, Space: get.Space, Key: append([]byte(nil), get.Key...)})
 	}
 }
 
@@ -182,7 +192,7 @@ func (r *accessTracker) testAndClear(id space.ID, key []byte) bool {
 	return mark.CompareAndSwap(v, 0)
 }
 
-func (r *accessTracker) take() []Get {
+func (r *accessTracker) take() []rpc.Get {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wanted := r.wanted
@@ -191,8 +201,8 @@ func (r *accessTracker) take() []Get {
 }
 
 // reloadHot loads the archived entries that were recently read more than once.
-func (a *archiver) reloadHot(ctx context.Context, l *group.Leadership) error {
-	by := map[clockHand][]Get{}
+func (a *Archiver) reloadHot(ctx context.Context, l *group.Leadership) error {
+	by := map[clockHand][]rpc.Get{}
 	for _, g := range a.recency.take() {
 		at := clockHand{g.Partition, g.Space}
 		by[at] = append(by[at], g)

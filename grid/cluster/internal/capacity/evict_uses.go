@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
-	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -34,18 +33,18 @@ const (
 
 // useSender sends the uses that this member has served to the others, with one request in flight to each.
 type useSender struct {
-	n   *localNode
+	n   *Manager
 	due chan struct{} // capacity 1
 
 	queueing sync.Mutex // guards queue
 	queue    []queuedUse
 
 	sending sync.Mutex // guards peers and what they point to
-	peers   map[MemberID]*unsentUses
+	peers   map[control.MemberID]*unsentUses
 }
 
 type queuedUse struct {
-	group GroupID
+	group control.GroupID
 	space space.ID
 	hash  uint64
 }
@@ -65,15 +64,15 @@ type useAnswer struct {
 	Frequency uint8         `json:"frequency"`
 }
 
-// noteRead records a read that has found its entry.
-func (e *evictor) noteRead(g GroupID, get *Get, found *Found) {
+// NoteRead records a read that has found its entry.
+func (e *Evictor) NoteRead(g control.GroupID, get *rpc.Get, found *rpc.Found) {
 	if s := e.spaces(); len(s.tracked) > 0 && found.Code == space.OK && !get.Untouched {
 		e.note(s, g, get.Space, get.Key)
 	}
 }
 
-// noteOps records the operations of a command, but for its checks: the reads of a transaction have been recorded already.
-func (e *evictor) noteOps(g GroupID, ops []space.Op) {
+// NoteOps records the operations of a command, but for its checks: the reads of a transaction have been recorded already.
+func (e *Evictor) NoteOps(g control.GroupID, ops []space.Op) {
 	s := e.spaces()
 	for i := 0; len(s.tracked) > 0 && i < len(ops); i++ {
 		if o := &ops[i]; len(o.Key) > 0 && o.Code != space.OpTake && !isCheck(o) {
@@ -82,8 +81,8 @@ func (e *evictor) noteOps(g GroupID, ops []space.Op) {
 	}
 }
 
-// noteHandler records the reads of a handler, which its result has as checks.
-func (e *evictor) noteHandler(g GroupID, ops []space.Op) {
+// NoteHandler records the reads of a handler, which its result has as checks.
+func (e *Evictor) NoteHandler(g control.GroupID, ops []space.Op) {
 	s := e.spaces()
 	for i := 0; len(s.tracked) > 0 && i < len(ops); i++ {
 		if o := &ops[i]; isCheck(o) {
@@ -94,7 +93,7 @@ func (e *evictor) noteHandler(g GroupID, ops []space.Op) {
 
 func isCheck(o *space.Op) bool { return o.Code == space.OpCheck || o.Code == space.OpCheckValue }
 
-func (e *evictor) note(s *evictingSpaces, g GroupID, id space.ID, key []byte) {
+func (e *Evictor) note(s *evictingSpaces, g control.GroupID, id space.ID, key []byte) {
 	t, ok := s.tracked[id]
 	if !ok {
 		return
@@ -140,7 +139,7 @@ func (s *useSender) run() {
 }
 
 // encodeUses returns the body of an rpc.CallUses with the uses in the groups that a member holds.
-func encodeUses(state *State, to MemberID, uses []queuedUse) (body []byte) {
+func encodeUses(state *control.State, to control.MemberID, uses []queuedUse) (body []byte) {
 	var holds [control.GroupLimit + 1]bool
 	for i := range state.Groups {
 		_, holds[state.Groups[i].ID] = state.Groups[i].Replica(to)
@@ -154,7 +153,7 @@ func encodeUses(state *State, to MemberID, uses []queuedUse) (body []byte) {
 }
 
 // send does not block.
-func (s *useSender) send(to MemberID, body []byte) {
+func (s *useSender) send(to control.MemberID, body []byte) {
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	switch unsent := s.peers[to]; {
@@ -168,7 +167,7 @@ func (s *useSender) send(to MemberID, body []byte) {
 }
 
 // deliver sends body, and then whatever has come for the member meanwhile.
-func (s *useSender) deliver(to MemberID, body []byte) {
+func (s *useSender) deliver(to control.MemberID, body []byte) {
 	for len(body) > 0 {
 		ctx, cancel := context.WithTimeout(s.n.Ctx, membership.CallTime)
 		_, _ = s.n.Call(ctx, to, rpc.CallUses, body) // a retry would count some uses twice
@@ -182,7 +181,7 @@ func (s *useSender) deliver(to MemberID, body []byte) {
 }
 
 // answerUses serves rpc.CallUses.
-func (e *evictor) answerUses(body []byte) error {
+func (e *Evictor) answerUses(body []byte) error {
 	tracked, now := e.spaces().tracked, time.Now()
 	return decodeUses(body, func(id space.ID, hash uint64) {
 		if t, ok := tracked[id]; ok {
@@ -204,7 +203,7 @@ func decodeUses(body []byte, each func(id space.ID, hash uint64)) error {
 }
 
 // useOf answers rpc.CallUse.
-func (e *evictor) useOf(q useQuery) useAnswer {
+func (e *Evictor) useOf(q useQuery) useAnswer {
 	t, ok := e.spaces().tracked[q.Space]
 	if !ok {
 		return useAnswer{}
@@ -212,43 +211,20 @@ func (e *evictor) useOf(q useQuery) useAnswer {
 	return useAnswer(t.Use(eviction.Hash(q.Key), time.Since(t.since)))
 }
 
-var _ hosting.Eviction = memberKeyspace{}
-
-func (k memberKeyspace) SetDatabaseMemory(ctx context.Context, limit *int64, policy *space.Eviction) error {
-	if _, err := k.n.router.Control(ctx, &control.SetDatabaseMemory{Limit: limit, Evict: policy}); err != nil {
-		return err
-	}
-	_ = k.n.bus.Refresh(ctx) // the setting is committed, and reaches a slow member a moment later
-	return nil
-}
-
-func (k memberKeyspace) Use(ctx context.Context, id space.ID, key []byte) (idle time.Duration, frequency uint8, err error) {
-	s, q := k.n.evictor.spaces(), useQuery{id, key}
+// Use returns how long a key has been idle, and its frequency counter. It asks another member if this one has no replica
+// of the key.
+func (e *Evictor) Use(ctx context.Context, id space.ID, key []byte) (idle time.Duration, frequency uint8, err error) {
+	s, q := e.spaces(), useQuery{id, key}
 	g, _ := s.state.Group(s.state.Table[s.state.PartitionOf(id, key)])
-	if _, tracked := s.tracked[id]; !tracked || k.n.replicaOf(g.ID) != nil {
-		use := k.n.evictor.useOf(q)
+	if _, tracked := s.tracked[id]; !tracked || e.n.node.Replica(g.ID) != nil {
+		use := e.useOf(q)
 		return use.Idle, use.Frequency, nil
 	}
 	for _, r := range g.Replicas {
 		var use useAnswer
-		if use, err = membership.Ask[useAnswer](ctx, k.n.Member, r.Member, rpc.CallUse, q); err == nil {
+		if use, err = membership.Ask[useAnswer](ctx, e.n.Member, r.Member, rpc.CallUse, q); err == nil {
 			return use.Idle, use.Frequency, nil
 		}
 	}
-	return 0, 0, fmt.Errorf("%w: no member that holds the key answers: %w", ErrUnavailable, rpc.WithoutDoubt(err))
-}
-
-func (k memberKeyspace) Counted(id space.ID) int64 {
-	if pool := k.n.evictor.spaces().poolOf[id]; pool != nil {
-		return k.n.evictor.measure(pool).estimate
-	}
-	return 0
-}
-
-func (k memberKeyspace) Evicted() (total uint64) {
-	spaces := k.n.Cluster.State().Spaces
-	for i := range spaces {
-		_, total = k.n.evictor.evictedCounts(spaces[i].ID)
-	}
-	return total
+	return 0, 0, fmt.Errorf("%w: no member that holds the key answers: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 }

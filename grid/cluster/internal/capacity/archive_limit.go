@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -32,14 +32,12 @@ type crowdedSpace struct {
 }
 
 // useOf measures a space that has a memory limit.
-func (n *localNode) useOf(id space.ID, limit int64) (u spaceUse) {
+func (n *Manager) useOf(id space.ID, limit int64) (u spaceUse) {
 	share := limit / int64(max(len(n.Cluster.State().Table), 1))
-	for i := range n.groups {
-		if h := n.groups[i].Load(); h != nil {
-			for _, p := range h.FSM.All() {
-				resident := p.Resident(id)
-				u.resident, u.limit, u.uneven = u.resident+resident, u.limit+share, u.uneven || resident > share*archiveHold/100
-			}
+	for h := range n.cfg.Groups {
+		for _, p := range h.FSM.All() {
+			resident := p.Resident(id)
+			u.resident, u.limit, u.uneven = u.resident+resident, u.limit+share, u.uneven || resident > share*archiveHold/100
 		}
 	}
 	return u
@@ -50,11 +48,11 @@ const pinnedTime = 100 * time.Millisecond
 
 // pinnedEverywhere reports whether no group on this member has an entry of a space that can be evicted.
 // It is false if some group does not tell within pinnedTime.
-func (n *localNode) pinnedEverywhere(ctx context.Context, id space.ID) bool {
+func (n *Manager) pinnedEverywhere(ctx context.Context, id space.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pinnedTime)
 	defer cancel()
-	for h := range n.replicas() {
-		if pinned, err := allPinned(ctx, &h.Group, id); err != nil || !pinned {
+	for h := range n.cfg.Groups {
+		if pinned, err := allPinned(ctx, h, id); err != nil || !pinned {
 			return false
 		}
 	}
@@ -62,7 +60,7 @@ func (n *localNode) pinnedEverywhere(ctx context.Context, id space.ID) bool {
 }
 
 // crowdedSpace returns what the last round has found, if the space is crowded.
-func (a *archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
+func (a *Archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
 	if all := a.crowded.Load(); all != nil {
 		c, crowded = (*all)[id]
 	}
@@ -71,7 +69,7 @@ func (a *archiver) crowdedSpace(id space.ID) (c crowdedSpace, crowded bool) {
 
 // Admit blocks until the spaces that a command grows are below archiveHold. It fails with space.CodeFull at until
 // or when ctx ends, and at once if eviction cannot help.
-func (a *archiver) Admit(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
+func (a *Archiver) Admit(ctx context.Context, home space.PartitionID, c *space.Command, until time.Time) error {
 	var checked []space.ID
 	for partition, part := range group.PartsOf(home, c) {
 		p := a.FSM.Partition(partition)
@@ -100,12 +98,15 @@ func (a *archiver) Admit(ctx context.Context, home space.PartitionID, c *space.C
 	return nil
 }
 
-func (a *archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, until time.Time) error {
+// evictionPoll is how often a write that waits for the archive looks for room.
+const evictionPoll = 25 * time.Millisecond
+
+func (a *Archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, until time.Time) error {
 	for a.member.useOf(id, limit).above(archiveHold) {
-		if c, _ := a.crowdedSpace(id); c.full || !a.hasStore {
+		if c, _ := a.crowdedSpace(id); c.full || a.member.cfg.Store == nil {
 			return rpc.NoRoom(a.noMemory(id), "structures and entries with a lease stay in memory, as do all without a data directory; delete some, or raise or lift the limit")
 		}
-		if !time.Now().Before(until) || !backoff.Pause(ctx, backpressureEvery) {
+		if !time.Now().Before(until) || !backoff.Pause(ctx, evictionPoll) {
 			return &space.Error{
 				Code: space.CodeFull, Detail: a.noMemory(id),
 				Hint: "nothing was changed; a member's store is behind, or most entries have a lease: see spacegrid pump status, or raise or lift the limit",
@@ -116,7 +117,7 @@ func (a *archiver) awaitEviction(ctx context.Context, id space.ID, limit int64, 
 }
 
 // noMemory says that a space is at its memory limit.
-func (a *archiver) noMemory(id space.ID) string {
+func (a *Archiver) noMemory(id space.ID) string {
 	name := fmt.Sprint(id)
 	if def, ok := a.Control.State().SpaceByID(id); ok {
 		name = strconv.Quote(def.Name)

@@ -1,11 +1,11 @@
-package cluster
+package capacity
 
 import (
 	"runtime"
 	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/disk/folder"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
@@ -24,7 +24,7 @@ const (
 
 // pressureMonitor measures this member's memory and disk, and publishes their levels. It runs on one goroutine.
 type pressureMonitor struct {
-	n      *localNode
+	n      *Manager
 	own    pressure
 	sender pressureSender
 
@@ -36,12 +36,12 @@ type pressureMonitor struct {
 }
 
 // startPressureMonitor starts the goroutines of a member that has a limit. It measures once before it returns.
-func (n *localNode) startPressureMonitor() {
+func (n *Manager) startPressureMonitor() {
 	if n.cfg.MaxMemory <= 0 && n.Logs == nil {
 		return
 	}
 	m := &pressureMonitor{
-		n: n, own: pressure{Member: n.ID}, sender: pressureSender{n: n, peers: map[MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
+		n: n, own: pressure{Member: n.ID}, sender: pressureSender{n: n, peers: map[control.MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
 	}
 	m.collected.Store(new(time.Time))
 	r := &spaceReclaimer{n: n, due: make(chan struct{}, 1)}
@@ -65,14 +65,14 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 	limits := overview.Limits{MaxMemory: n.cfg.MaxMemory}
 	if limits.MaxMemory > 0 {
 		limits.NeededMemory, m.own.Memory = m.measureMemory()
-		n.monitor.Limits.Scripts.SetStrict(m.own.Memory >= budget.Full)
+		n.cfg.Monitor.Limits.Scripts.SetStrict(m.own.Memory >= budget.Full)
 	}
 	if disk, known := n.measureDisk(); known {
 		limits.DiskReserve, m.own.Disk = disk.Mark(), disk.Level(was.Disk)
 		r.keepBallast(disk)
 	}
 	limits.Memory, limits.Disk = m.own.Memory, m.own.Disk
-	n.monitor.Limits.Publish(limits)
+	n.cfg.Monitor.Limits.Publish(limits)
 	if m.own != was {
 		n.pressures.set(m.own)
 	}
@@ -88,14 +88,14 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 		wake.Signal(r.due)
 	}
 	if m.own.Memory >= budget.High {
-		wake.Signal(n.spillDue)
+		n.node.Spill()
 	}
 }
 
 func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
 	collected := *m.collected.Load()
 	needed = m.n.neededMemory()
-	if level = budget.MemoryLevelWithPending(m.n.cfg.MaxMemory, needed, m.n.views.PendingBytes(), m.own.Memory); level < budget.Full {
+	if level = budget.MemoryLevelWithPending(m.n.cfg.MaxMemory, needed, m.n.node.PendingBytes(), m.own.Memory); level < budget.Full {
 		m.fullSince = time.Time{}
 		return needed, level
 	}
@@ -128,33 +128,33 @@ func (m *pressureMonitor) collectGarbage() {
 	}
 }
 
-// neededMemory returns the bytes that count against NodeConfig.MaxMemory.
-func (n *localNode) neededMemory() int64 {
+// neededMemory returns the bytes that count against Config.MaxMemory.
+func (n *Manager) neededMemory() int64 {
 	switch {
 	case n.cfg.NeededMemory != nil:
 		return n.cfg.NeededMemory()
 	case n.Logs == nil:
 		return budget.Needed()
 	}
-	return budget.Needed() + n.sizes.OffHeap()
+	return budget.Needed() + n.cfg.Sizes.OffHeap()
 }
 
 // measureDisk returns the state of the data directory's file system, if there is one and it tells.
-func (n *localNode) measureDisk() (disk budget.Disk, known bool) {
+func (n *Manager) measureDisk() (disk budget.Disk, known bool) {
 	if n.Logs == nil {
 		return disk, false
 	}
-	free, total := folder.Room(n.cfg.Logs.FS, n.cfg.Dir)
-	disk = budget.Disk{Free: int64(free), Reserve: n.sizes.Reserve}
-	for i := range n.groups {
-		if h := n.groups[i].Load(); h != nil && h.durableLog {
+	free, total := n.cfg.Room()
+	disk = budget.Disk{Free: int64(free), Reserve: n.cfg.Sizes.Reserve}
+	for h := range n.cfg.Groups {
+		if h.DurableLog {
 			disk.Snapshots += h.Raft.SnapshotRoom()
 		}
 	}
 	return disk, total > 0
 }
 
-// lacksMemoryFor reports whether so many bytes more would bring this member to budget.Full.
-func (n *localNode) lacksMemoryFor(bytes int64) bool {
+// LacksMemoryFor reports whether so many bytes more would bring this member to budget.Full.
+func (n *Manager) LacksMemoryFor(bytes int64) bool {
 	return n.cfg.MaxMemory > 0 && budget.MemoryLevel(n.cfg.MaxMemory, n.neededMemory()+bytes, budget.Normal) >= budget.Full
 }

@@ -1,4 +1,4 @@
-package cluster
+package capacity
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
@@ -23,9 +24,9 @@ const (
 
 // pressure is how near a member is to its limits. It crosses the wire as JSON.
 type pressure struct {
-	Member MemberID     `json:"member"`
-	Memory budget.Level `json:"memory"`
-	Disk   budget.Level `json:"disk"`
+	Member control.MemberID `json:"member"`
+	Memory budget.Level     `json:"memory"`
+	Disk   budget.Level     `json:"disk"`
 
 	until time.Time // zero for this member's own
 }
@@ -44,7 +45,7 @@ func (p *pressure) refusal() error {
 // a new leader refuses from its first command on. Members push their state only while they are short, so in a healthy
 // grid there is no message, and the write path loads one nil pointer.
 type pressureTable struct {
-	short   atomic.Pointer[map[MemberID]pressure] // immutable; nil if it would be empty
+	short   atomic.Pointer[map[control.MemberID]pressure] // immutable; nil if it would be empty
 	writing sync.Mutex
 }
 
@@ -55,12 +56,12 @@ func (t *pressureTable) active() bool { return t.short.Load() != nil }
 func (t *pressureTable) set(p pressure) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
-	all := map[MemberID]pressure{}
+	all := map[control.MemberID]pressure{}
 	if old := t.short.Load(); old != nil {
 		maps.Copy(all, *old)
 	}
 	all[p.Member] = p
-	maps.DeleteFunc(all, func(_ MemberID, p pressure) bool { return p.level() < budget.Full || p.expired() })
+	maps.DeleteFunc(all, func(_ control.MemberID, p pressure) bool { return p.level() < budget.Full || p.expired() })
 	if len(all) == 0 {
 		t.short.Store(nil)
 	} else {
@@ -71,7 +72,7 @@ func (t *pressureTable) set(p pressure) {
 func (p *pressure) expired() bool { return !p.until.IsZero() && time.Now().After(p.until) }
 
 // worst returns the highest pressure among the members that count. Its level is budget.Normal if none is short.
-func (t *pressureTable) worst(counts func(MemberID) bool) (worst pressure) {
+func (t *pressureTable) worst(counts func(control.MemberID) bool) (worst pressure) {
 	all := t.short.Load()
 	if all == nil {
 		return worst
@@ -88,7 +89,7 @@ func (t *pressureTable) worst(counts func(MemberID) bool) (worst pressure) {
 }
 
 // answerPressure serves rpc.CallPressure.
-func (n *localNode) answerPressure(body []byte) ([]byte, error) {
+func (n *Manager) answerPressure(body []byte) ([]byte, error) {
 	return membership.AnswerWith(body, func(p pressure) bool {
 		_, known := n.Cluster.State().Member(p.Member)
 		if known && p.Member != n.ID {
@@ -102,10 +103,10 @@ func (n *localNode) answerPressure(body []byte) ([]byte, error) {
 // pressureSender pushes this member's pressure to the others. It has one request in flight to each, so that a member
 // that does not answer delays no other, and notices arrive in order.
 type pressureSender struct {
-	n *localNode
+	n *Manager
 
 	mu    sync.Mutex
-	peers map[MemberID]*sentPressure // those that believe, or are being told, that this member is short
+	peers map[control.MemberID]*sentPressure // those that believe, or are being told, that this member is short
 }
 
 type sentPressure struct {
@@ -122,7 +123,9 @@ func (s *pressureSender) send(ctx context.Context, p pressure) {
 	if !short && len(s.peers) == 0 || state.Level < space.LevelOnePhase {
 		return
 	}
-	maps.DeleteFunc(s.peers, func(_ MemberID, sent *sentPressure) bool { return !sent.inFlight && time.Since(sent.at) > pressureTime })
+	maps.DeleteFunc(s.peers, func(_ control.MemberID, sent *sentPressure) bool {
+		return !sent.inFlight && time.Since(sent.at) > pressureTime
+	})
 	for _, id := range membership.KeptMembers(state) {
 		sent := s.peers[id]
 		switch {
