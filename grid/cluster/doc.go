@@ -10,25 +10,27 @@
 //   - [Store] persists a member's partitions, so that a cluster can restart after all its logs are
 //     lost (a cold start).
 //
-// Six internal packages hold the rest, and aliases.go re-exports their released names:
+// Start reading at write.go, the leader's side of a write, and node_service.go, that of a read.
+//
+// # Packages
+//
+// These lie below this one, and aliases.go re-exports their released names:
 //
 //   - control: [State], the replicated cluster state, and [Desired], the target placement of replicas.
 //   - gossip: [Gossip], the failure detector. It provides hints and never makes decisions.
 //   - rpc: [Service], a member's API for clients, and [Remote], the same API over a connection.
 //   - router: [Router], which finds leaders and retries commands until their outcome is known.
+//   - membership: the member's identity, logs, peers and replica of the control group.
+//   - group: the state machine of a group of partitions, and a leader's clocks and proposals.
+//
+// These are features beside it. Each has its own state, and declares the methods that it needs of the node (node_parts.go,
+// hotkey.go):
+//
+//   - capacity: limits of memory and disk, eviction and the archive.
+//   - cuts: snapshots over all groups.
+//   - follow: change streams.
 //   - hotkey: runs handler calls on a leader, and queues those that contend for one key.
 //   - guard: authorization of users' requests in a secured grid.
-//
-// # Parts of a Node
-//
-// A Node is divided by the state that each part owns:
-//
-//	membership.Storage   node_damage.go    the raft logs on disk, and recovery from damage
-//	membership.Identity  node_identity.go  name, incarnation and boot count
-//	membership.PeerServer      node_peers.go     the listener, connections to other members, and gossip
-//	membership.ControlPlane    control_node.go   the control group's replica and the cluster state
-//	changeBacklog   sink_spill.go     memory and disk for changes that sinks have not committed
-//	memberSecurity  security.go       certificates, logins and the admin socket
 //
 // # Reconciliation
 //
@@ -36,8 +38,7 @@
 // Reconciliation loops repeatedly compare the actual state with the desired one, so the next round
 // recovers from a crash at any point:
 //
-//	formation.go           a new member forms a cluster, or waits to be admitted to one
-//	reconcile.go           the control leader admits members, bootstraps groups and updates the table
+//	package membership     members form a cluster; the control leader admits members and bootstraps groups
 //	replica_reconciler.go  each member opens and closes the replicas that the table assigns to it
 //	leader.go              a group's leader takes over, and aligns its membership with the table
 //	membership.go          the control leader detects absent members and adapts the groups to them

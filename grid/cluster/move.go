@@ -32,7 +32,7 @@ import (
 // discards a copy, only when the control state says that the move is over, never on a timeout. A
 // decided move is over only after adopt and drop, so a late thaw or discard finds nothing to undo.
 //
-// move_fsm.go and move_copy.go have the state machine's part, move_source.go and move_target.go the
+// Package group has the state machine's part, and move_source.go and move_target.go the
 // leaders' part. router.Forwarder forwards requests that arrive at the wrong group.
 
 // moveAgain is the initial retry delay of a step.

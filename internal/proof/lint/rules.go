@@ -173,12 +173,20 @@ var impureCalls = map[string][]string{
 	"runtime": {"GC", "Gosched", "LockOSThread", "NumCPU", "NumGoroutine", "ReadMemStats", "GOMAXPROCS"},
 }
 
-// partitionReaders lists the files of grid/cluster that may read entries or changes from a
-// partition. A single member's memory can be ahead of its log (see unlogged.go there), so each of
+// partitionHolders lists the packages that get at the partitions of a replica.
+var partitionHolders = []string{
+	"grid/cluster", "grid/cluster/internal/capacity", "grid/cluster/internal/cuts", "grid/cluster/internal/follow",
+	"grid/cluster/internal/group", "grid/cluster/internal/membership",
+}
+
+// partitionReaders lists their files, from grid/cluster, that may read entries or changes from a
+// partition. A single member's memory can be ahead of its log (see internal/group/unlogged.go there), so each of
 // these either waits for the log or returns nothing that it read to a client.
 var partitionReaders = []string{
-	"aggregate.go", "archive.go", "archive_browse.go", "archive_miss.go", "archive_refill.go", "direct.go", "direct_api.go", "follower_read.go", "node_service.go", "placement.go",
-	"scatter.go", "sink_scope.go", "unlogged.go", "snapshot_read.go", "structure_read.go", "view_member.go",
+	"aggregate.go", "browse.go", "direct.go", "direct_api.go", "follower_read.go", "node_service.go", "placement.go",
+	"scatter.go", "sink_scope.go", "structure_read.go", "view_member.go",
+	"internal/capacity/archive.go", "internal/capacity/archive_miss.go", "internal/capacity/archive_refill.go",
+	"internal/cuts/read.go", "internal/group/unlogged.go",
 }
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.

@@ -76,17 +76,17 @@ func importNames(syntax *ast.File) map[string]string {
 func checkPartitionReaders(t *Tree) []Finding {
 	var found []Finding
 	for _, pkg := range t.Packages {
-		if pkg.Dir != "grid/cluster" {
+		if !within(pkg.Dir, partitionHolders) {
 			continue
 		}
 		for _, file := range pkg.Files {
-			if file.Test || slices.Contains(partitionReaders, path.Base(file.Path)) {
+			if file.Test || slices.Contains(partitionReaders, strings.TrimPrefix(file.Path, "grid/cluster/")) {
 				continue
 			}
 			ast.Inspect(file.Syntax, func(n ast.Node) bool {
 				if call, ok := n.(*ast.CallExpr); ok && readsPartition(call) {
 					found = append(found, Finding{Path: file.Path, Line: t.line(call.Pos()),
-						Text: "reads a partition, which may be ahead of its log: wait for the log as unlogged.go describes, then list the file in partitionReaders"})
+						Text: "reads a partition, which may be ahead of its log: wait for the log as internal/group/unlogged.go describes, then list the file in partitionReaders"})
 				}
 				return true
 			})

@@ -29,7 +29,7 @@ const (
 	maxBacklogScan = 1 << 16
 )
 
-// RowFinder is implemented by a NodeConfig.Sinks whose member has readers.
+// RowFinder is implemented by the sinks of a member that has readers.
 type RowFinder interface {
 	// FindRows looks up keys of a reader's space, and returns the rows and the lease that they get.
 	FindRows(ctx context.Context, id space.ID, keys [][]byte) ([]source.Row, time.Duration, error)
