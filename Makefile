@@ -1,10 +1,10 @@
-# The daily tasks. `make` lists them, followed by the long-running ones in internal/proof/proof.mk.
+# The daily tasks. Any other name is a suite of internal/proof/runner/suite. `make` lists both.
 # CI runs `make ci` and nothing else.
 
 # scripts/env has the settings of the go command, so that make and the README's commands share one
-# build cache. The linters include go vet, so the tests skip it.
+# build cache.
 GO                 ?= go
-export CGO_ENABLED ?= 0
+export CGO_ENABLED := $(shell . scripts/env && go env CGO_ENABLED)
 export GOFLAGS     := $(shell . scripts/env && echo "$$GOFLAGS")
 
 # The compiler and the linters run faster with less garbage collection. Tests keep the defaults.
@@ -17,19 +17,28 @@ COMPILE  := $(ROOMY) $(GO) list -export -f '{{""}}'
 FUZZTIME   ?= 10s# for each fuzz target
 FUZZBUDGET ?= 150# seconds for all of them; targets get less when there are many
 ARGS       ?=# extra arguments for targets that run a program, such as demo and bench
+PACKAGES   ?= ./...# in race: where to look for packages
+
+# Under `make -n` the runner is still built and started, and prints what it would do.
+DRY_RUN := $(if $(findstring n,$(firstword -$(MAKEFLAGS))),-n)
+BEGAN   := $(shell date +%s)
 
 .DEFAULT_GOAL := help
-.PHONY: help build bin/spacegrid install test proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
+.PHONY: help build bin/spacegrid bin/runner install test affected long kafka-jars proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
 
-help: ## list the tasks
+help: bin/runner ## list the tasks and the suites
 	@awk -F ':.*## ' '/^[a-z\/-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@bin/runner list
 
-build: bin/spacegrid ## compile everything, and link bin/spacegrid
+build: bin/spacegrid bin/runner ## compile everything, and link bin/spacegrid
 	$(COMPILE) ./...
 
 # Always rebuilt: go build tracks what has changed.
 bin/spacegrid: ## build the command
 	$(ROOMY) $(GO) build -o $@ ./cmd/spacegrid
+
+bin/runner:
+	+@$(GO) build -buildvcs=false -o $@ ./internal/proof/runner
 
 install: ## put spacegrid into GOBIN
 	@# spacegrid new finds the source through cloneDir.
@@ -41,6 +50,12 @@ test proof race race-smoke: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegri
 test: bin/spacegrid ## run the tests, except the slow suites
 	@$(COMPILE) -test ./...
 	$(GO) test ./...
+
+affected: bin/runner ## run the tests whose inputs differ from SINCE (default HEAD); TAGS=proof adds the slow ones
+	+@exec bin/runner affected $(DRY_RUN)
+
+long: bin/runner ## run parts of the long suites for BUDGET (default 90m), or resume; SUITES, FIRST and SINCE select
+	+@exec bin/runner long $(DRY_RUN) -began $(BEGAN)
 
 # The other tests of these packages are part of make test.
 PROOF_FILES = grep -rl --include='*_test.go' '^//go:build proof' .
@@ -54,7 +69,9 @@ proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 # These packages test and measure the product, and are no part of it. The tests of the command and of the
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
 HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/spacegrid|provision)$$
-PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof ./... | grep -vE '$(HARNESS)')
+# The go command starts packages in the order in which they are named. These take longest, so they must not start last.
+SLOWEST := ./grid/cluster ./grid ./gateway/resp
+PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof $(SLOWEST) ./... | grep -vE '$(HARNESS)')
 # Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
 UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transactions|chaos/backups|chaos/sites|drills|replay|bench)$$
@@ -72,13 +89,13 @@ race-smoke: race-build bin/spacegrid ## run every test of the product's packages
 	@$(RACING) $(PRODUCT)
 
 race: bin/spacegrid ## the same with the command, the examples, the simulator and the fault harness
-	@$(RACING) $$($(GO) list ./... | grep -vE '$(UNRACED)')
+	@$(RACING) $$($(GO) list $(PACKAGES) | grep -vE '$(UNRACED)') $(ARGS)
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most
 	@.ci/fuzz $(FUZZTIME) $(FUZZBUDGET)
 
 lint: ## run the linters that tools/go.mod pins
-	$(LINT) run ./...
+	$(LINT) run $(LINTFLAGS) ./...
 	@# Importable packages are public API, so only internal ones are checked for dead code.
 	@out=$$($(GO) tool -modfile=tools/go.mod deadcode -test -tags proof -filter "^$$($(GO) list -m)/(cmd|(.*/)?internal)/" ./...) && \
 		if [ -n "$$out" ]; then echo "$$out"; exit 1; fi
@@ -125,5 +142,22 @@ ci: ## do everything CI does, and say how long each step took
 clean: ## remove the built programs
 	rm -rf bin
 
+kafka-jars: bin/kafka ## fetch Kafka for the tests of internal/connect/kafka (needs Java 17 and Maven)
+
+# Maven's own settings choose the repository and the cache.
+bin/kafka: internal/connect/kafka/testdata/pom.xml
+	rm -rf $@ $@.new
+	mvn --batch-mode --quiet --file $< dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$@.new"
+	mv $@.new $@
+
+BROWSER := internal/proof/chaos/drills/browser
+$(BROWSER)/node_modules: $(BROWSER)/package.json
+	cd $(BROWSER) && npm install --no-package-lock --no-audit --no-fund --ignore-scripts && touch node_modules
+
 include deploy/deploy.mk
-include internal/proof/proof.mk
+
+# Make applies the last rule to every file that has no other, so each source above needs an empty one.
+$(MAKEFILE_LIST) tools/site/requirements.txt internal/connect/kafka/testdata/pom.xml $(BROWSER)/package.json: ;
+
+%: bin/runner
+	+@exec bin/runner run $(DRY_RUN) $@
