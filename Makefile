@@ -2,9 +2,9 @@
 # CI runs `make ci` and nothing else.
 
 # scripts/env has the settings of the go command, so that make and the README's commands share one
-# build cache.
+# build cache. go vet is a task of its own, so the tests skip it.
 GO                 ?= go
-export CGO_ENABLED := $(shell . scripts/env && go env CGO_ENABLED)
+export CGO_ENABLED ?= 0
 export GOFLAGS     := $(shell . scripts/env && echo "$$GOFLAGS")
 
 # The compiler and the linters run faster with less garbage collection. Tests keep the defaults.
@@ -17,6 +17,7 @@ COMPILE  := $(ROOMY) $(GO) list -export -f '{{""}}'
 FUZZTIME   ?= 10s# for each fuzz target
 FUZZBUDGET ?= 150# seconds for all of them; targets get less when there are many
 ARGS       ?=# extra arguments for targets that run a program, such as demo and bench
+LINTFLAGS  ?=# extra flags for golangci-lint run
 PACKAGES   ?= ./...# in race: where to look for packages
 
 # Under `make -n` the runner is still built and started, and prints what it would do.
@@ -24,7 +25,7 @@ DRY_RUN := $(if $(findstring n,$(firstword -$(MAKEFLAGS))),-n)
 BEGAN   := $(shell date +%s)
 
 .DEFAULT_GOAL := help
-.PHONY: help build bin/spacegrid bin/runner install test affected long kafka-jars proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
+.PHONY: help build bin/spacegrid bin/runner install test test-build affected long kafka-jars proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
 
 help: bin/runner ## list the tasks and the suites
 	@awk -F ':.*## ' '/^[a-z\/-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -47,8 +48,10 @@ install: ## put spacegrid into GOBIN
 # The tests that start the command share one link of it.
 test proof race race-smoke: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegrid
 
-test: bin/spacegrid ## run the tests, except the slow suites
+test-build: bin/spacegrid
 	@$(COMPILE) -test ./...
+
+test: test-build ## run the tests, except the slow suites
 	$(GO) test ./...
 
 affected: bin/runner ## run the tests whose inputs differ from SINCE (default HEAD); TAGS=proof adds the slow ones
