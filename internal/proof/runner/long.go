@@ -242,7 +242,7 @@ func (r *runner) runPart(ctx context.Context, j job, commit string, seed uint64,
 	result.Verdict, result.Why = judge(err, context.Cause(ctx))
 	// A part compiles the files as they are when it gets to them, so after an edit its pass belongs to no commit.
 	if result.Verdict == plan.Passed {
-		if now, err := describeTree(ctx, r.root); err != nil || now != commit {
+		if now, err := describeTree(context.WithoutCancel(ctx), r.root); err != nil || now != commit {
 			result.Commit += " (edited during the run)"
 		}
 	}

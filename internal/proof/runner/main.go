@@ -74,7 +74,7 @@ func newRunner(root string, table []suite.Suite, env []string, out io.Writer) *r
 
 // main returns the exit status.
 func (r *runner) main(args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	err := r.dispatch(ctx, args)
 	switch {

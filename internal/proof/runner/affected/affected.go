@@ -3,7 +3,7 @@
 // The inputs of a package's tests are the files of its directory, and the sources and embedded files of all that
 // the package and its tests import. Further inputs are found in the string literals of tests and of test support:
 // a relative path such as "../../docs" names files that they read, and the path of a program names one that they
-// build. A literal that only looks like a path selects too much, and never too little. A path that is computed
+// build. A literal that only looks like a path selects more tests than necessary. A path that is computed
 // without such a literal is not seen.
 package affected
 

@@ -8,6 +8,8 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
+	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
@@ -19,7 +21,7 @@ import (
 // listed is what go list says about a package.
 type listed struct {
 	Dir, ImportPath, Name              string
-	Module                             struct{ Path string }
+	Module                             struct{ Path, Dir string }
 	GoFiles, TestGoFiles, XTestGoFiles []string
 	Imports, TestImports, XTestImports []string
 	EmbedPatterns                      []string
@@ -38,20 +40,27 @@ func Load(ctx context.Context, root, goCommand, tags, since string) (Change, err
 	if err != nil {
 		return Change{}, err
 	}
-	list, err := output(ctx, root, goCommand, "list", "-e", "-tags="+tags, "-json="+listedFields, "./...")
+	packages, err := list(ctx, root, goCommand, tags)
 	if err != nil {
 		return Change{}, err
 	}
+	return New(packages, strings.FieldsFunc(string(changed)+string(added), func(r rune) bool { return r == 0 })), nil
+}
+
+func list(ctx context.Context, root, goCommand, tags string) ([]Package, error) {
+	text, err := output(ctx, root, goCommand, "list", "-e", "-tags="+tags, "-json="+listedFields, "./...")
+	if err != nil {
+		return nil, err
+	}
 	var packages []Package
-	for decoder := json.NewDecoder(bytes.NewReader(list)); decoder.More(); {
+	for decoder := json.NewDecoder(bytes.NewReader(text)); decoder.More(); {
 		var l listed
 		if err := decoder.Decode(&l); err != nil { //nolint:musttag // the fields have the names that go list gives them
-			return Change{}, fmt.Errorf("affected: read the output of go list: %w", err)
+			return nil, fmt.Errorf("affected: read the output of go list: %w", err)
 		}
 		packages = append(packages, l.describe())
 	}
-	files := strings.FieldsFunc(string(changed)+string(added), func(r rune) bool { return r == 0 })
-	return New(packages, files), nil
+	return packages, nil
 }
 
 func output(ctx context.Context, dir, program string, args ...string) ([]byte, error) {
@@ -100,7 +109,10 @@ func (l listed) names(dir string, files []string) []string {
 		}
 		for _, text := range literals(syntax) {
 			names = append(names, l.local([]string{text})...)
-			if !strings.HasPrefix(text, "../") && text != ".." {
+			if l.existsInModule(text) {
+				names = append(names, text)
+			}
+			if !strings.HasPrefix(text, "../") && !strings.HasPrefix(text, "./") && text != ".." {
 				continue
 			}
 			if at := strings.IndexAny(text, "*?[%"); at >= 0 { // a glob or a format stands for its directory
@@ -110,6 +122,15 @@ func (l listed) names(dir string, files []string) []string {
 		}
 	}
 	return names
+}
+
+// existsInModule reports whether text is a path from the root of the module. A single word is too often something else.
+func (l listed) existsInModule(text string) bool {
+	if !strings.Contains(text, "/") {
+		return false
+	}
+	_, err := fs.Stat(os.DirFS(l.Module.Dir), text)
+	return err == nil
 }
 
 // literals returns the strings of a file, except its imports. The leading literals of a call of Join count as one path.

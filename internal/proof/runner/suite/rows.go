@@ -127,3 +127,12 @@ func withInput(file string, parts ...Part) []Part {
 func cut(parts ...Part) func(fs.FS) []Part { return func(fs.FS) []Part { return parts } }
 
 func cutAll(lists ...[]Part) func(fs.FS) []Part { return cut(slices.Concat(lists...)...) }
+
+// stems returns the names of a directory's files that have a suffix, without it.
+func stems(root fs.FS, dir, suffix string) []string {
+	names, _ := fs.Glob(root, dir+"*"+suffix) // it fails only for a malformed pattern
+	for i, name := range names {
+		names[i] = strings.TrimSuffix(strings.TrimPrefix(name, dir), suffix)
+	}
+	return names
+}

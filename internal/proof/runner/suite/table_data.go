@@ -203,12 +203,7 @@ func catchBugs(flags string) Command {
 
 // eachBug makes a part of each seeded bug. A part of several would change its meaning whenever a bug is added.
 func eachBug(root fs.FS) []Part {
-	const dir, suffix = "internal/proof/chaos/bugs/testdata/", ".bug"
-	names, _ := fs.Glob(root, dir+"*"+suffix) // it fails only for a malformed pattern
-	for i, name := range names {
-		names[i] = strings.TrimSuffix(strings.TrimPrefix(name, dir), suffix)
-	}
-	return each(names, "@", 2*minute, "ARGS=-bugs.only='^@$'")
+	return each(stems(root, "internal/proof/chaos/bugs/testdata/", ".bug"), "@", 2*minute, "ARGS=-bugs.only='^@$'")
 }
 
 func replicatedSteps(v Vars) ([]Step, error) {

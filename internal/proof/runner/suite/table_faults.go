@@ -1,15 +1,10 @@
 package suite
 
 import (
+	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
-)
-
-// The commits of the releases, and of all old builds whose clients are tested. scripts/released builds them.
-var (
-	releases  = []string{"3d75f7a", "1d9831c", "427538a1", "5dc3cee5"}
-	oldBuilds = strings.Fields(`3d75f7a 3978b4c 66c2f05 8f7010b 1b365e0 8a7ce4d 7e01fd6 bc02030 56d17ff 8d1dca1 607c0c4
-		4b0068b eb4dcc8 64610ad a36a413 87b8c66 1d9831c 427538a1 5dc3cee5`)
 )
 
 // workloads lists those of spacegrid chaos.
@@ -173,10 +168,6 @@ func simulations() []Suite {
 func upgrades() []Suite {
 	const upgrade = "bin/spacegrid chaos upgrade --from $from"
 	scenes := []string{"loss", "restarts", "strikes"}
-	var orders []Part
-	for _, release := range releases {
-		orders = slices.Concat(orders, repeated(4, release+"-orders", 6*minute, "RELEASES="+release, "STEPS=orders", "ORDERS=5", "ARGS=--seed $(SEED)"))
-	}
 	return []Suite{
 		{
 			Name: "upgrade-smoke", About: "a rolling upgrade under load in one random order, from the first release and the last",
@@ -194,7 +185,7 @@ func upgrades() []Suite {
 					step("orders", eachBuild(v, "", upgrade+" --under 1s --orders $(ORDERS) $(ARGS)")),
 				}, nil
 			},
-			parts: cutAll(each(releases, "@", 6*minute, "RELEASES=@", "STEPS=whole", "ARGS=--seed $(SEED)"), orders),
+			parts: upgradeParts,
 		},
 		{
 			Name: "mixed", About: "the demo, and the trial on `DATA`, with members of each old build beside those of this one",
@@ -203,7 +194,9 @@ func upgrades() []Suite {
 				const line = "bin/spacegrid demo --released $from && BROKEN=0 scripts/trial --released $from $(ARGS)"
 				return []Step{step("", eachBuild(v, "--all", line))}, nil
 			},
-			parts: cutAll(withInput(citiesFile, each(oldBuilds, "@", 4*minute, "RELEASES=@")...)),
+			parts: func(root fs.FS) []Part {
+				return withInput(citiesFile, each(oldBuilds(root), "@", 4*minute, "RELEASES=@")...)
+			},
 		},
 		{
 			Name: "elastic-faults", About: "losses, restarts, kills at each step of a move, and clients of each old build; `ARGS='--quiet 10m'` waits longer",
@@ -215,7 +208,9 @@ func upgrades() []Suite {
 				}
 				return append(steps, step("released", eachBuild(v, "--all", "bin/spacegrid chaos elastic released --from $from $(ARGS)"))), nil
 			},
-			parts: cutAll(each(scenes, "@", 8*minute, "STEPS=@"), each(oldBuilds, "@", 3*minute, "STEPS=released", "RELEASES=@")),
+			parts: func(root fs.FS) []Part {
+				return slices.Concat(each(scenes, "@", 8*minute, "STEPS=@"), each(oldBuilds(root), "@", 3*minute, "STEPS=released", "RELEASES=@"))
+			},
 		},
 		{
 			Name: "zones", About: "lose each zone of a secured grid in turn, for every split of 3 to 7 members over three zones or more",
@@ -238,4 +233,24 @@ func upgrades() []Suite {
 			steps: runs(sh("bin/spacegrid chaos elastic throughput $(ARGS)")),
 		},
 	}
+}
+
+// upgradeParts cuts the random orders of each release into four parts. The releases are those of scripts/released.
+func upgradeParts(root fs.FS) []Part {
+	script, _ := fs.ReadFile(root, "scripts/released") // a test of the table fails if a suite has no parts
+	list := regexp.MustCompile(`(?m)^releases=\((.*)\)$`).FindSubmatch(script)
+	if list == nil {
+		return nil
+	}
+	releases := strings.Fields(string(list[1]))
+	parts := each(releases, "@", 6*minute, "RELEASES=@", "STEPS=whole", "ARGS=--seed $(SEED)")
+	for _, release := range releases {
+		parts = slices.Concat(parts, repeated(4, release+"-orders", 6*minute, "RELEASES="+release, "STEPS=orders", "ORDERS=5", "ARGS=--seed $(SEED)"))
+	}
+	return parts
+}
+
+// oldBuilds returns the commits of all recorded builds. Each has an archive of its data.
+func oldBuilds(root fs.FS) []string {
+	return stems(root, "internal/proof/released/testdata/", ".tar.gz")
 }
