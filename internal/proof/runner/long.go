@@ -231,7 +231,7 @@ func (r *runner) runPart(ctx context.Context, j job, commit string, seed uint64,
 	defer cancel()
 	stem := path.Join(stateDir, strings.ReplaceAll(j.id, "/", "."))
 	result := plan.Result{Commit: commit, Seed: seed, Began: time.Now(), Log: stem + ".running.log"}
-	log, err := os.Create(filepath.Join(r.root, result.Log))
+	log, err := os.Create(filepath.Join(r.root, result.Log)) //nolint:gosec // a path in the developer's clone
 	if err == nil {
 		defer log.Close()
 		fmt.Fprintf(log, "# on %s: %s\n", commit, j.makeLine(seed, r.getenv("DATA")))
@@ -247,7 +247,7 @@ func (r *runner) runPart(ctx context.Context, j job, commit string, seed uint64,
 		}
 	}
 	named := stem + "." + string(result.Verdict) + ".log"
-	if os.Rename(filepath.Join(r.root, result.Log), filepath.Join(r.root, named)) == nil {
+	if os.Rename(filepath.Join(r.root, result.Log), filepath.Join(r.root, named)) == nil { //nolint:gosec // a path in the developer's clone
 		result.Log = named
 	}
 	return result

@@ -28,7 +28,7 @@ var interruptible = []suite.Suite{
 
 // watchStubborn returns channels that are closed when the command stubborn has started, and when all its processes have ended.
 func (c clone) watchStubborn() (started, gone <-chan struct{}) {
-	name := filepath.Join(c.root, "bin/alive")
+	name := filepath.Join(c.root, "bin", "alive")
 	must(c.t, syscall.Mkfifo(name, 0o600))
 	first, last := make(chan struct{}), make(chan struct{})
 	go func() {

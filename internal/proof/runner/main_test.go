@@ -147,14 +147,14 @@ func TestTheRunnerLinksNothingOfTheProduct(t *testing.T) {
 func TestMakeCallsTheRunner(t *testing.T) {
 	need(t, "make")
 	c := newClone(t)
-	for _, name := range []string{"Makefile", "deploy/deploy.mk", "scripts/env"} {
-		text, err := os.ReadFile("../../../" + name)
+	for _, name := range []string{"../../../Makefile", "../../../deploy/deploy.mk", "../../../scripts/env"} {
+		text, err := os.ReadFile(name)
 		must(t, err)
-		c.write(name, string(text))
+		c.write(strings.TrimLeft(name, "./"), string(text))
 	}
 	c.write("internal/sys/version/version.go", "")
 	c.write("bin/runner", "#!/bin/sh\necho \"called: $* TIME=$TIME\"\n")
-	must(t, os.Chmod(filepath.Join(c.root, "bin/runner"), 0o755))
+	must(t, os.Chmod(filepath.Join(c.root, "bin", "runner"), 0o755))
 	for args, want := range map[string]string{
 		"--no-print-directory chaos-smoke": "called: run chaos-smoke TIME=\n",
 		"deploy TIME=never":                "called: run deploy TIME=never\n",

@@ -146,7 +146,7 @@ func (e execution) step(ctx context.Context, s suite.Suite, step suite.Step, var
 	case step.Summary == nil || e.dry:
 		return result
 	case step.Summary.File != "":
-		line, err := os.ReadFile(filepath.Join(e.root, step.Summary.File))
+		line, err := os.ReadFile(filepath.Join(e.root, step.Summary.File)) //nolint:gosec // a path in the developer's clone
 		fmt.Fprint(e.log, string(line))
 		return cmp.Or(result, err)
 	}

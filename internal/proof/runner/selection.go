@@ -115,7 +115,7 @@ func (r *runner) lacksInput(part suite.Part) string {
 	if part.Input == "" {
 		return ""
 	}
-	if _, err := os.Stat(filepath.Join(r.getenv("DATA"), part.Input)); err != nil {
+	if _, err := os.Stat(filepath.Join(r.getenv("DATA"), part.Input)); err != nil { //nolint:gosec // the developer's own path
 		return "needs " + part.Input + " (set DATA to the directory that has it)"
 	}
 	return ""

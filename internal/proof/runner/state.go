@@ -43,7 +43,7 @@ type progress struct {
 
 func loadState(root string) (state, error) {
 	s := state{Parts: map[string]plan.History{}}
-	text, err := os.ReadFile(filepath.Join(root, stateFile))
+	text, err := os.ReadFile(filepath.Join(root, stateFile)) //nolint:gosec // a path in the developer's clone
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
@@ -66,18 +66,18 @@ func (s state) save(root string) error {
 		return err
 	}
 	name := filepath.Join(root, stateFile)
-	if err := os.WriteFile(name+".new", text, 0o644); err != nil {
+	if err := os.WriteFile(name+".new", text, 0o644); err != nil { //nolint:gosec // a path in the developer's clone
 		return fmt.Errorf("save the results: %w", err)
 	}
-	return os.Rename(name+".new", name)
+	return os.Rename(name+".new", name) //nolint:gosec // a path in the developer's clone
 }
 
 // lockState keeps other runs out until the file is closed or the process ends.
 func lockState(root string) (*os.File, error) {
-	if err := os.MkdirAll(filepath.Join(root, stateDir), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(root, stateDir), 0o755); err != nil { //nolint:gosec // a path in the developer's clone
 		return nil, err
 	}
-	file, err := os.Create(filepath.Join(root, stateDir, "lock"))
+	file, err := os.Create(filepath.Join(root, stateDir, "lock")) //nolint:gosec // a path in the developer's clone
 	if err != nil {
 		return nil, err
 	}
