@@ -10,52 +10,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
-// Kinds of requests on a connection between a client and a member. The numbers
-// are part of the protocol: never reused or reordered.
-const (
-	CallState   uint8 = 1
-	CallHello   uint8 = 2
-	CallSubmit  uint8 = 3
-	CallRead    uint8 = 4
-	CallMatch   uint8 = 5
-	CallInvoke  uint8 = 6
-	CallControl uint8 = 7
-	CallInspect uint8 = 8
-	CallFollow  uint8 = 9 // a stream
-	// CallAggregate aggregates entries on the member that holds them.
-	CallAggregate uint8 = 10
-	CallExplain   uint8 = 11
-	CallHandOver  uint8 = 12
-	CallAwait     uint8 = 13
-	CallBrowse    uint8 = 14
-	CallView      uint8 = 15 // a request of a view; from LevelOrigins on
-	CallViewFeed  uint8 = 16 // a stream for a view
-	CallDispatch  uint8 = 17 // a request or a stream about services; from LevelSnapshots on
-	CallOperate   uint8 = 24
-	CallAgreed    uint8 = 25
-	CallParty     uint8 = 26 // a stream: a call batch; from LevelParties on
-	// CallMember is the first of the kinds that are used only between members.
-	CallMember     uint8 = 32
-	CallPropose    uint8 = 32 // a control command, for the control group's leader only
-	CallVersion    uint8 = 33 // version of the control state, from the leader only
-	CallProbe      uint8 = 34 // a member's identity, and whether the sender may bootstrap the cluster
-	CallReport     uint8 = 35 // the durable positions of a group's partitions in the member's store
-	CallStored     uint8 = 36 // what the member's store holds
-	CallExport     uint8 = 37 // a stream: a partition from the member's store
-	CallDigest     uint8 = 38 // the digest of the member's replica of a partition at a mark
-	CallQuarantine uint8 = 39 // tells the member that its replica of a group has diverged
-	CallLookup     uint8 = 40 // looks up keys of a partition in the member's store
-	// CallBrowseStore pages through a space in the member's store, in key order.
-	CallBrowseStore uint8 = 41
-	CallLevel       uint8 = 42 // the levels that the member supports, after it has persisted one
-	// CallControlDigest requests the digest of the control state, and since when it has been valid.
-	CallControlDigest uint8 = 43
-	CallClocks        uint8 = 44 // the current clocks of the member's partitions; from LevelExact on
-	CallEnforce       uint8 = 50 // puts the users of this control state into effect; in a secured grid
-	CallPositions     uint8 = 51 // the ends of the changelogs of a group, from its leader; from LevelOrigins on
-	CallConnector     uint8 = 69 // a request to a connector that the member hosts; from LevelOrigins on
-)
-
 // Limits of a request and of its answer. A client splits larger requests.
 const (
 	MaxSubmissions  = 4096     // commands or gets in one request

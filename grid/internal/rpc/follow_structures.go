@@ -10,13 +10,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
-// CallFollowStructures is CallFollow for a client that knows structures. The request begins with
-// FollowRequest.Elements. An item is cut into frames, since the elements of one command may exceed one. Each frame
-// begins with whether another follows.
-//
-// A client tries it first and falls back to CallFollow, because the level may be raised while a stream is open.
-const CallFollowStructures uint8 = 30
-
 const followFrameBytes = 4 << 20
 
 var errNoStructures = errors.New("cluster: the member knows no structures")

@@ -7,9 +7,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// CallPressure tells another member how near the sender is to its limits of memory and disk; from LevelOnePhase on.
-const CallPressure uint8 = 90
-
 // noRoomHint begins the hint of every error that NoRoom returns.
 const noRoomHint = "nothing was changed; reads and deletes still work: "
 

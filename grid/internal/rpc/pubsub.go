@@ -2,12 +2,6 @@ package rpc
 
 import "context"
 
-// Requests about channels, from space.LevelStructures on. Package pubsub encodes them.
-const (
-	CallChannels uint8 = 18 // a client publishes; as a stream, it subscribes
-	CallRelay    uint8 = 70 // between members: messages and counts
-)
-
 // Channels is a member's pub/sub, as clients use it. Like views, it has opaque requests and streams.
 type Channels = Views
 

@@ -11,9 +11,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
-// CallSnapshot carries a snapshot.Request, from space.LevelSnapshots on.
-const CallSnapshot uint8 = 27
-
 // Snapshotter is a Service that answers requests about snapshots.
 type Snapshotter interface {
 	Snapshot(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error)
