@@ -14,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -40,7 +41,7 @@ type Grid struct {
 	member    io.Closer // node with its store and sinks; nil: remote
 	views     *view.Set
 	snapshots *snapshot.Client
-	keyQueues txKeyQueues
+	keyQueues txqueue.Queues
 	locks     lazyLocks
 	waiters   lazyWaiters
 	batches   sync.Pool        // of *Batch, for single operations
@@ -115,7 +116,7 @@ func (g *Grid) Close() error {
 	if g.closed.Swap(true) {
 		return nil
 	}
-	g.keyQueues.close()
+	g.keyQueues.Close()
 	g.lockClient().Close()
 	if g.node == nil {
 		g.host.PubSub().Close()

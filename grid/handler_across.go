@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
@@ -60,7 +61,7 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 	if handler == nil || g == nil {
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(max(left-identityMargin, txRunTimeout), cluster.DefaultTimeout))
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(max(left-identityMargin, txqueue.RunTimeout), cluster.DefaultTimeout))
 	defer cancel()
 	if err := g.handle.OpenAnswers(ctx); err != nil {
 		return nil, acrossError(err)
@@ -113,16 +114,18 @@ func (x *acrossCall) run(tx *Tx) error {
 		if x.rerun {
 			return rpc.ErrLeaderOnly
 		}
-		x.rerun, tx.queueState.contended = true, nil // the queues are the leader's
+		x.rerun = true
+		tx.queue.ForgetContended() // the queues are the leader's
 	}
 	tx.call, tx.unversioned = x.call, true
 	key := dedupKey(&x.named, tx.g.Partitions())
 	var known bool
 	var err error
 	// A retry must not take its turn for this read: it has yet to get a slot, and the calls behind it hold those.
-	tx.queueState.waited = true
+	tx.queue.Bypass(true)
 	x.record, known, err = x.handler.recall(tx, key)
-	if tx.queueState.waited = false; known || err != nil {
+	tx.queue.Bypass(false)
+	if known || err != nil {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}
@@ -192,7 +195,7 @@ func acrossError(err error) error {
 		return fmt.Errorf("%w: %s", ErrIndeterminate, err.Error())
 	case errors.Is(err, ErrLineFull):
 		return ErrLineFull
-	case isContention(err), errors.Is(err, ErrClosed):
+	case txqueue.IsContention(err), errors.Is(err, ErrClosed):
 		return fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
 	}
 	return err

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -33,17 +33,7 @@ func checkOutsideWrite(run *hosting.Run) error {
 	}
 }
 
-// opWrites reports whether an operation may change anything.
-func opWrites(o space.Op) bool {
-	switch o.Code {
-	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock, space.OpReadJobs:
-		return false
-	case space.OpStructure:
-		return !structure.IsRead(o.Value)
-	default:
-		return true
-	}
-}
+func opWrites(o space.Op) bool { return txqueue.OpWrites(o) }
 
 // refuseCall fails a call that must not be made, and reports whether it did.
 func refuseCall(run *hosting.Run, c *cluster.Call) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
@@ -69,17 +70,19 @@ type Tx struct {
 	partial []string
 	// memoryOnly names those of AllowMemoryOnlyQuery.
 	memoryOnly []string
-	// queueState is the per-key queue state of Transact.
-	queueState txQueueState
+	// queue is the per-key queue state of Transact.
+	queue txqueue.State
+	// writer means that a run had writes to commit, and validated that this one came as far as the validation of its reads.
+	writer, validated bool
 	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.
 	retried, readView bool
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
 	// port is set in a port's transaction, and prefetched once its likely keys have been read.
 	port       *hosting.PortTxn
-	prefetched map[txnKey]*cluster.Found
+	prefetched txPrefetch
 	// steps has the writes of a transaction that runs in steps, and parent is that transaction in each step.
-	steps  *mergedCommit
+	steps  *txqueue.MergedCommit
 	parent *Tx
 	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
 	snapshot         *handle.GridSnapshot
@@ -130,9 +133,9 @@ type txEntry struct {
 
 	job *txJob // if the transaction has cancelled or rescheduled the entry, or tried to
 
-	elements  *txElements   // if entry is a structure whose elements the transaction has used
-	inherited *elementState // of a speculative structure
-	torn      bool          // a handler has read the entry and the elements of different versions
+	elements  *txElements       // if entry is a structure whose elements the transaction has used
+	inherited *txqueue.Elements // of a speculative structure
+	torn      bool              // a handler has read the entry and the elements of different versions
 	// storedStructure means that the commit cannot take the stored entry, even if the transaction has overwritten it.
 	storedStructure bool
 }
@@ -205,8 +208,8 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		f = inSteps(f)
 	}
 	var before error // why the previous attempt failed
-	for wait, state, run := transactionWait, g.newQueueState(ctx), (*Tx).run; ; {
-		tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: state}, retried: before != nil, unversioned: options.Unversioned, port: options.Txn}
+	for wait, state, writer, run := transactionWait, g.keyQueues.Begin(ctx, g.router), false, (*Tx).run; ; {
+		tx := &Tx{g: g, ctx: ctx, queue: state, writer: writer, retried: before != nil, unversioned: options.Unversioned, port: options.Txn}
 		err := run(tx, f)
 		switch {
 		case err == nil:
@@ -220,11 +223,13 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 		default:
 			return err
 		}
-		state, run = tx.queueState.txRetryState, (*Tx).run
+		var queued bool
+		state, queued = tx.queue.Retry()
+		writer, run = tx.writer, (*Tx).run
 		if tx.prefersSnapshot() {
 			run = (*Tx).runOnSnapshot
 		}
-		if !tx.queueState.queued {
+		if !queued {
 			backoff.Pause(ctx, wait)
 			wait = min(2*wait, transactionWaitMax)
 		}
@@ -236,14 +241,14 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 
 // run runs f once and commits.
 func (tx *Tx) run(f func(tx *Tx) error) error {
-	defer tx.queueState.endTurn()
+	defer tx.queue.EndTurn()
 	err := tx.callValidated(f)
-	tx.queueState.writer = tx.queueState.writer || err == nil && tx.wrote()
+	tx.writer = tx.writer || err == nil && tx.wrote()
 	switch {
 	case tx.conflict != nil:
 		return &retryableError{tx.conflict}
 	case err != nil:
-		return tx.validated(err)
+		return tx.validatedError(err)
 	}
 	if err = tx.markRetryable(tx.commit(true)); refusedWrite(err) {
 		if unsure := tx.validateReads(); isRetryable(unsure) {
@@ -267,26 +272,13 @@ func isRetryable(err error) bool {
 // markRetryable wraps a commit error in a retryableError if it is caused by contention or is
 // transient.
 func (tx *Tx) markRetryable(err error) error {
-	if isContention(err) && !rpc.IsNoRoom(err) && (tx.port == nil || !outOfMemory(err)) { // a port's client is told, as for a plain write
+	if txqueue.IsContention(err) && !rpc.IsNoRoom(err) && (tx.port == nil || !txqueue.OutOfMemory(err)) { // a port's client is told, as for a plain write
 		return &retryableError{err}
 	}
 	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
 		return &retryableError{err}
 	}
 	return err
-}
-
-// isContention reports whether a commit failed because of other transactions.
-func isContention(err error) bool {
-	return err != nil && slices.ContainsFunc([]error{
-		ErrConflict, ErrLocked, space.ErrFull, cluster.ErrTxnTooSlow, &space.Error{Code: space.CodeTrimmed},
-	}, func(other error) bool { return errors.Is(err, other) })
-}
-
-// outOfMemory reports whether a commit was refused by the memory limit of a space. It has waited for room before.
-func outOfMemory(err error) bool {
-	refused, ok := errors.AsType[*space.Error](err)
-	return ok && refused.Code == space.CodeFull && refused.Detail != ""
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every
@@ -317,7 +309,7 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 	case err != nil:
 		return Entry{}, err
 	case versioned && x.speculative && !x.written:
-		return Entry{}, tx.retryOnCommitted()
+		return Entry{}, tx.queueError(tx.queue.RetryOnCommitted())
 	case !x.present:
 		return Entry{}, ErrNotFound
 	}
@@ -551,8 +543,6 @@ func (tx *Tx) fetchRemote(x *txEntry, versioned bool) error {
 		return found.Code.Err()
 	}
 	x.found(&found.Entry, found.Code == space.OK)
-	if r := tx.queueState.batch; r != nil {
-		r.read(x.key, &found.Entry, found.Code == space.OK)
-	}
+	tx.queue.Cache(x.key.inQueue(), &found.Entry, found.Code == space.OK)
 	return nil
 }

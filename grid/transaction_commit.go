@@ -17,7 +17,7 @@ func (tx *Tx) commit(writes bool) error {
 	case tx.searchedSnapshot:
 		return ErrConflict
 	}
-	tx.queueState.validated = true
+	tx.validated = true
 	parts, home := tx.parts(writes)
 	// Even a single read is validated: the entry may be in the last partition to finish another
 	// transaction, whose writes are already visible elsewhere.

@@ -181,7 +181,7 @@ func (tx *Tx) checkJobs() error {
 	const what = "moving or cancelling a job in a transaction"
 	switch v, finds := tx.view.(jobFinder); {
 	case tx.snapshot != nil: // it has no delays, and the transaction is a writer after all
-		tx.queueState.writer = true
+		tx.writer = true
 		return tx.failed(tx.markConflict())
 	case !tx.local():
 		return tx.failed(tx.g.needLevel(tx.ctx, space.LevelJobs, what))

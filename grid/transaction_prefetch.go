@@ -6,31 +6,38 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
+
+// txPrefetch has the entries that a run has read in advance.
+type txPrefetch struct {
+	found map[txnKey]*cluster.Found
+	// waits is how often the run had waited in a queue by then. After another wait, the transactions before it may have
+	// changed the entries.
+	waits int
+}
 
 // prefetch reads the likely keys of a port's transaction in one round, instead of one round for each. It
 // first waits for its turn if one of them has a queue, because earlier reads would be stale by then. A key
 // that is locked or cannot be read is left to the ordinary read, which waits or reports the error.
 func (tx *Tx) prefetch() error {
-	if tx.port == nil || len(tx.port.Likely) < 2 || tx.prefetched != nil {
+	if tx.port == nil || len(tx.port.Likely) < 2 || tx.prefetched.found != nil {
 		return nil
 	}
-	tx.prefetched = map[txnKey]*cluster.Found{}
-	keys := make([]txnKey, len(tx.port.Likely))
+	tx.prefetched.found = map[txnKey]*cluster.Found{}
+	keys := make([]txqueue.Key, len(tx.port.Likely))
 	for i, key := range tx.port.Likely {
-		keys[i] = txnKey{tx.port.Space, string(key)}
+		keys[i] = txqueue.Key{Space: tx.port.Space, Key: string(key)}
 	}
-	tx.queueState.likely = keys
-	if err := tx.awaitTurn(keys...); err != nil {
+	if err := tx.queue.AwaitTurn(tx.ctx, keys); err != nil {
 		return err
 	}
+	tx.prefetched.waits = tx.queue.Waits()
 	var lookups []*cluster.Lookup
 	for i, key := range tx.port.Likely {
-		if r := tx.queueState.batch; r != nil {
-			if _, known := r.get(keys[i]); known {
-				continue
-			}
+		if tx.queue.Cached(keys[i]) {
+			continue
 		}
 		get := cluster.Get{Partition: tx.g.partitionOf(tx.port.Space, key), Space: tx.port.Space, Key: key, Settled: true}
 		lookups = append(lookups, &cluster.Lookup{Get: get})
@@ -40,7 +47,7 @@ func (tx *Tx) prefetch() error {
 	}
 	for _, l := range lookups {
 		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {
-			tx.prefetched[txnKey{l.Space, string(l.Key)}] = &l.Found
+			tx.prefetched.found[txnKey{l.Space, string(l.Key)}] = &l.Found
 		}
 	}
 	return nil
@@ -48,7 +55,7 @@ func (tx *Tx) prefetch() error {
 
 // readSettled returns the stored state of an entry, which may have been prefetched.
 func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
-	if found := tx.prefetched[x.key]; found != nil {
+	if found := tx.prefetched.found[x.key]; found != nil && tx.prefetched.waits == tx.queue.Waits() {
 		return *found, nil
 	}
 	get := cluster.Get{Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key, Settled: true}
@@ -65,7 +72,7 @@ func (tx *Tx) readSettled(x *txEntry) (cluster.Found, error) {
 // have contradicted a replica that lags. It need not if a reply has brought the replicas up to date: that to a batch's
 // request for locks, or that to the commit of a port, which does not search.
 func (tx *Tx) speculates() bool {
-	return tx.g.node != nil && (!tx.retried || tx.queueState.batch != nil || tx.port != nil)
+	return tx.g.node != nil && (!tx.retried || tx.queue.InBatch() || tx.port != nil)
 }
 
 // readAll reads entries that the commit will validate.

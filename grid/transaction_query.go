@@ -164,11 +164,11 @@ func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []spa
 	if tx.snapshot != nil {
 		return tx.searchSnapshot(def, q, limit)
 	}
-	if err := tx.awaitTurn(); err != nil {
+	if err := tx.queue.AwaitTurn(tx.ctx, nil); err != nil {
 		return nil, nil, err
 	}
-	if err := tx.awaitCommitted(); err != nil {
-		return nil, nil, err
+	if err := tx.queue.AwaitCommitted(tx.ctx); err != nil {
+		return nil, nil, tx.queueError(err)
 	}
 	groups := tx.g.router.Groups()
 	if p, ok := tx.g.handle.Routed(def, q.template, q.condition); ok {

@@ -1,309 +1,77 @@
 package grid
 
 import (
-	"cmp"
-	"context"
+	"errors"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
-	"github.com/spacegrid/spacegrid/internal/network/access"
-	"github.com/spacegrid/spacegrid/internal/sys/wake"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// This file implements per-key queues for hot keys in Transact.
-//
-// Under optimistic concurrency control, only one of the transactions that read and write an entry
-// at the same time can commit. So after the first conflict, the transactions of a handle queue for
-// that entry, inside the read that asks for it. They are then committed in batches, as handler
-// calls are on a leader: see txBatch. Keys that are used together share a queue, so a transaction never
-// waits in two of them.
-//
-// A queue affects only throughput and ordering, not correctness. Every commit still validates its
-// reads.
+// Contended transactions wait in per-key queues, and commit in batches: see package txqueue. This file presents a Tx to
+// that package.
 
-const (
-	// maxTxQueue limits the transactions that wait in one queue. Handler calls have the same limit.
-	maxTxQueue = 16384
-	// maxQueueKeys limits the keys of a queue, which each of its batches locks. Further keys are validated
-	// without a lock.
-	maxQueueKeys = 256
-	// txQueueLinger is how long a contended queue is kept once it is empty, because callers that were
-	// just served tend to come back.
-	txQueueLinger = 100 * time.Millisecond
-	// idleBatches is the number of batches after which a key that none has written or contended for leaves
-	// its queue.
-	idleBatches = 16
-)
+// queuedTx is a Tx as a txqueue.Transaction.
+type queuedTx struct{ tx *Tx }
 
-// txKeyQueues holds the per-key queues of a handle. The zero value is ready to use.
-type txKeyQueues struct {
-	arrivals atomic.Uint64 // transactions so far; the source of their numbers
-	count    atomic.Int32  // number of queues; at 0, reads skip the lock
-	wg       sync.WaitGroup
+func (q queuedTx) Len() int { return len(q.tx.order) }
 
-	mu struct {
-		sync.Mutex
-		by     map[queueKey]*txKeyQueue
-		all    map[*txKeyQueue]struct{}
-		closed bool
+func (q queuedTx) Use(i int) txqueue.Use {
+	x := q.tx.order[i]
+	return txqueue.Use{
+		Key: x.key.inQueue(), Version: x.version, Entry: x.entry, Lease: x.lease,
+		Looked: x.looked, Speculative: x.speculative, Acks: x.acks(),
+		Written: x.written, Dropped: x.dropped, Present: x.present, KeepsLease: x.keepsLease,
 	}
 }
 
-// queueKey identifies a queue. Each user of a secured grid has queues of their own, because a batch shares
-// what it has read, and commits with one user's rights.
-type queueKey struct {
-	who *access.Who
-	key txnKey
+func (q queuedTx) Elements(i int) *txqueue.Elements { return q.tx.order[i].elements.freeze() }
+
+func (q queuedTx) Alone() bool {
+	tx := q.tx
+	// A batch has no room for a port's transaction that is larger than others may be.
+	large := len(tx.order) > txqueue.MaxMemberKeys || tx.bytes > MaxTransactionBytes
+	return large || len(tx.queries) > 0 || slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.acks() || x.job != nil })
 }
 
-// txKeyQueue is the queue of transactions that wait for a set of entries.
-type txKeyQueue struct {
-	who    *access.Who
-	wake   chan struct{} // signals an arrival; capacity 1
-	cancel context.CancelFunc
+func (k txnKey) inQueue() txqueue.Key { return txqueue.Key{Space: k.space, Key: k.key} }
 
-	// txKeyQueues.mu guards the remaining fields.
-	keys    map[txnKey]*hotKey
-	waiting []*txWaiter // sorted by number
+// fetchQueued waits for the transaction's turn if the entry has a queue, and reports whether the
+// batch's overlay supplied the entry. If versioned is set, it accepts only a committed entry.
+func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
+	need := txqueue.NeedContent
+	switch {
+	case tx.unversioned:
+		need = txqueue.NeedDeadline
+	case versioned:
+		need = txqueue.NeedVersion
+	}
+	e, known, err := tx.queue.Read(tx.ctx, x.key.inQueue(), need)
+	if !known {
+		return false, tx.queueError(err)
+	}
+	x.found(&e.Entry, e.Present)
+	x.inherited, x.speculative = e.Elements, e.Speculative
+	if e.ByContent {
+		x.content, x.kind = space.Fingerprint(e.Value), e.Kind
+	}
+	return true, nil
 }
 
-// hotKey is what a queue knows about one of its keys.
-type hotKey struct {
-	written bool   // a transaction of the queue writes it, so its lock is exclusive
-	idle    int    // batches since it was last written or contended
-	wanted  uint64 // the highest number of a transaction that has lost a conflict on it
+// send commits the parts of a transaction: in a batch if one of its keys has a queue, otherwise on its own.
+// Without writes, the parts only validate its reads.
+func (tx *Tx) send(parts []*cluster.TxnPart, writes bool) error {
+	if err := checkOutsideCommit(tx.ctx, parts); err != nil {
+		return err
+	}
+	return tx.queueError(tx.queue.Send(tx.ctx, queuedTx{tx}, parts, writes && tx.wrote()))
 }
 
-// txWaiter is a queued transaction.
-type txWaiter struct {
-	number   uint64 // arrival order; lower numbers go first
-	deadline time.Time
-	patience time.Duration // how long its batch waits for it to run; 0 is txRunTimeout
-	likely   []txnKey      // the keys that it will probably read in its turn
-	admitted chan *txBatch // capacity 1; nil means that the queue has ended
-	queue    *txKeyQueue   // guarded by txKeyQueues.mu
-}
-
-func waiterOrder(t *txWaiter, number uint64) int { return cmp.Compare(t.number, number) }
-
-// enqueue puts a transaction into the queue of the first of keys that has one, and returns no waiter if
-// none has. If contended is not empty, it uses the queue of those keys instead, which it opens if needed. A
-// contended key maps to whether the transaction writes it. ctx must have a deadline.
-func (qs *txKeyQueues) enqueue(ctx context.Context, to routes, state *txQueueState, keys ...txnKey) (*txWaiter, error) {
-	if qs.count.Load() == 0 && len(state.contended) == 0 {
-		return nil, nil //nolint:nilnil // no queue
+// queueError aborts a run that has read speculatively but needs committed data. It returns other errors as they are.
+func (tx *Tx) queueError(err error) error {
+	if errors.Is(err, txqueue.ErrNeedsCommitted) {
+		return tx.markConflict()
 	}
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	var q *txKeyQueue
-	for k, written := range state.contended {
-		if q = cmp.Or(q, qs.mu.by[queueKey{state.who, k}]); q == nil {
-			q = qs.openLocked(to, state.who)
-		}
-		if hot := qs.addKeyLocked(q, k); hot != nil {
-			hot.written, hot.wanted = hot.written || written, max(hot.wanted, state.number)
-		}
-	}
-	for _, k := range state.related {
-		if qs.mu.by[queueKey{state.who, k}] != nil {
-			qs.addKeyLocked(q, k)
-		}
-	}
-	for _, k := range keys {
-		q = cmp.Or(q, qs.mu.by[queueKey{state.who, k}])
-	}
-	if q == nil {
-		return nil, nil //nolint:nilnil // no queue
-	}
-	return state.waitIn(ctx, q)
-}
-
-// requeue puts a transaction whose turn has come back into its queue, unless that has ended.
-func (qs *txKeyQueues) requeue(ctx context.Context, q *txKeyQueue, state *txQueueState) (*txWaiter, error) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	if _, open := qs.mu.all[q]; !open {
-		return nil, nil //nolint:nilnil // no queue
-	}
-	return state.waitIn(ctx, q)
-}
-
-// waitIn inserts a waiter for the transaction in number order. The caller holds txKeyQueues.mu.
-func (p *txQueueState) waitIn(ctx context.Context, q *txKeyQueue) (*txWaiter, error) {
-	if len(q.waiting) >= maxTxQueue {
-		return nil, ErrLineFull
-	}
-	t := &txWaiter{number: p.number, patience: p.patience, likely: p.likely, admitted: make(chan *txBatch, 1), queue: q}
-	t.deadline, _ = ctx.Deadline()
-	at, _ := slices.BinarySearchFunc(q.waiting, t.number, waiterOrder)
-	q.waiting = slices.Insert(q.waiting, at, t)
-	wake.Signal(q.wake)
-	return t, nil
-}
-
-// openLocked starts a queue without keys. It returns nil if the handle is closed.
-func (qs *txKeyQueues) openLocked(to routes, who *access.Who) *txKeyQueue {
-	if qs.mu.closed {
-		return nil
-	}
-	if qs.mu.by == nil {
-		qs.mu.by, qs.mu.all = map[queueKey]*txKeyQueue{}, map[*txKeyQueue]struct{}{}
-	}
-	ctx, cancel := context.WithCancel(access.With(context.Background(), who))
-	q := &txKeyQueue{who: who, keys: map[txnKey]*hotKey{}, wake: make(chan struct{}, 1), cancel: cancel}
-	qs.mu.all[q] = struct{}{}
-	qs.count.Add(1)
-	qs.wg.Go(func() {
-		defer qs.end(q)
-		qs.serve(ctx, to, q)
-	})
-	return q
-}
-
-// addKeyLocked marks a key of a queue as used now, and returns it. If the key has another queue, that one
-// is absorbed: its keys and waiters move over, and it ends. addKeyLocked returns nil if q is nil or has no
-// room.
-func (qs *txKeyQueues) addKeyLocked(q *txKeyQueue, k txnKey) *hotKey {
-	if q == nil {
-		return nil
-	}
-	switch other := qs.mu.by[queueKey{q.who, k}]; {
-	case other == q:
-	case other == nil && len(q.keys) < maxQueueKeys:
-		q.keys[k], qs.mu.by[queueKey{q.who, k}] = &hotKey{}, q
-	case other != nil && len(q.keys)+len(other.keys) <= maxQueueKeys:
-		for key, hot := range other.keys {
-			q.keys[key], qs.mu.by[queueKey{q.who, key}] = hot, q
-		}
-		for _, t := range other.waiting {
-			t.queue = q
-		}
-		q.waiting = append(q.waiting, other.waiting...)
-		slices.SortFunc(q.waiting, func(a, b *txWaiter) int { return waiterOrder(a, b.number) })
-		other.waiting = nil
-		clear(other.keys)
-		wake.Signal(other.wake)
-		wake.Signal(q.wake)
-	default:
-		return nil
-	}
-	q.keys[k].idle = 0
-	return q.keys[k]
-}
-
-// await blocks until a queued transaction is admitted, the queue ends or ctx ends. It returns the batch
-// that admitted it, or nil.
-func (qs *txKeyQueues) await(ctx context.Context, t *txWaiter) (*txBatch, error) {
-	select {
-	case r := <-t.admitted:
-		return r, nil
-	case <-ctx.Done():
-	}
-	if !qs.remove(t) {
-		(<-t.admitted).endTurn()
-	}
-	return nil, errQueueTimeout(ctx)
-}
-
-// remove takes a transaction out of its queue. It returns false if the transaction was already
-// dequeued.
-func (qs *txKeyQueues) remove(t *txWaiter) bool {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	at, found := slices.BinarySearchFunc(t.queue.waiting, t.number, waiterOrder)
-	if found {
-		t.queue.waiting = slices.Delete(t.queue.waiting, at, at+1)
-	}
-	return found
-}
-
-// admitNext admits the oldest waiter that suits a batch, and returns it, or nil if there is none. The first of
-// a batch is always the head of the queue. Behind it, slow transactions and those with a different deadline
-// are passed over.
-func (qs *txKeyQueues) admitNext(q *txKeyQueue, r *txBatch, first bool) *txWaiter {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	for ; r.passed < len(q.waiting); r.passed++ {
-		if t := q.waiting[r.passed]; (first || t.patience == 0) && r.admit(t.deadline) {
-			t.admitted <- r
-			copy(q.waiting[1:], q.waiting[:r.passed])
-			q.waiting[0], q.waiting = nil, q.waiting[1:]
-			return t
-		}
-	}
-	return nil
-}
-
-// keysToLock returns the keys of a queue, each with whether it is written, and the number of waiters.
-func (qs *txKeyQueues) keysToLock(q *txKeyQueue) (keys map[txnKey]bool, waiting int) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	keys = make(map[txnKey]bool, len(q.keys))
-	for k, hot := range q.keys {
-		keys[k] = hot.written
-	}
-	return keys, len(q.waiting)
-}
-
-// learn updates the keys of a queue from a batch that is done. A key joins if the commit met another
-// writer there, if several members used it and one wrote it, or if it was written and has another queue.
-// A key leaves when it has been idle for idleBatches and no waiter has asked for it.
-func (qs *txKeyQueues) learn(q *txKeyQueue, r *txBatch) txBatchResult {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	result := txBatchResult{calls: len(r.members)}
-	if len(q.keys) == 0 {
-		return result // it was absorbed
-	}
-	for k, e := range r.writeOverlay {
-		if e.speculative && (e.users > 1 || qs.mu.by[queueKey{q.who, k}] != nil) {
-			if hot := qs.addKeyLocked(q, k); hot != nil {
-				hot.written, result.wrote = true, true
-			}
-		}
-	}
-	for i, m := range r.members {
-		if m.met && (i == 0 || !r.merges) {
-			result.conflicted = true
-			if hot := qs.addKeyLocked(q, m.contended); hot != nil {
-				hot.written = hot.written || r.writeOverlay[m.contended].speculative
-			}
-		}
-	}
-	for k, hot := range q.keys {
-		if hot.idle++; len(q.keys) > 1 && hot.idle > idleBatches && (len(q.waiting) == 0 || q.waiting[0].number > hot.wanted) {
-			delete(q.keys, k)
-			delete(qs.mu.by, queueKey{q.who, k})
-		}
-	}
-	return result
-}
-
-// end removes a queue and lets its waiters proceed on their own.
-func (qs *txKeyQueues) end(q *txKeyQueue) {
-	q.cancel()
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	for _, t := range q.waiting {
-		t.admitted <- nil
-	}
-	q.waiting = nil
-	for k := range q.keys {
-		delete(qs.mu.by, queueKey{q.who, k})
-	}
-	delete(qs.mu.all, q)
-	qs.count.Add(-1)
-}
-
-// close ends all queues and waits for their goroutines.
-func (qs *txKeyQueues) close() {
-	qs.mu.Lock()
-	qs.mu.closed = true
-	for q := range qs.mu.all {
-		q.cancel()
-	}
-	qs.mu.Unlock()
-	qs.wg.Wait()
+	return err
 }

@@ -14,7 +14,7 @@ import (
 // prefersSnapshot reports whether the retry of a run that has lost should read from a snapshot. A single key
 // is cheaper to lock.
 func (tx *Tx) prefersSnapshot() bool {
-	return tx.queueState.validated && !tx.queueState.writer && (len(tx.order) > 1 || len(tx.queries) > 0)
+	return tx.validated && !tx.writer && (len(tx.order) > 1 || len(tx.queries) > 0)
 }
 
 // runOnSnapshot is run with reads from a snapshot. Without one, as below level 9, it is an ordinary run.
@@ -39,7 +39,7 @@ func (tx *Tx) fetchFromSnapshot(x *txEntry) error {
 func (tx *Tx) searchSnapshot(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
 	if def.Archives() {
 		// A transaction refuses to search entries that may be archived, and its retry must agree.
-		tx.queueState.writer = true
+		tx.writer = true
 		return nil, nil, tx.markConflict()
 	}
 	tx.searchedSnapshot = true
@@ -49,7 +49,7 @@ func (tx *Tx) searchSnapshot(def *space.Definition, q txQuery, limit int) ([]spa
 
 func (tx *Tx) retryIfLost(err error) error {
 	if errors.Is(err, handle.ErrSnapshotLost) {
-		tx.conflict, tx.queueState.validated = err, true
+		tx.conflict, tx.validated = err, true
 	}
 	return err
 }

@@ -1,10 +1,10 @@
 package grid
 
 import (
-	"iter"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -24,10 +24,10 @@ const (
 // inSteps returns a transaction's function that calls f for each step.
 func inSteps(f func(tx *Tx) error) func(tx *Tx) error {
 	return func(tx *Tx) error {
-		tx.steps = newMergedCommit()
+		tx.steps = txqueue.NewMergedCommit()
 		for n, writes := 0, 0; n < tx.port.Steps && len(tx.order)+writes < maxStepOps && tx.bytes < maxStepBytes; n++ {
 			tx.port.Step = n
-			step := &Tx{g: tx.g, ctx: tx.ctx, unversioned: true, port: tx.port, parent: tx}
+			step := &Tx{g: tx.g, ctx: tx.ctx, unversioned: true, queue: tx.queue.Nested(), port: tx.port, parent: tx}
 			err := f(step)
 			tx.noteContention(step)
 			switch {
@@ -57,35 +57,34 @@ func (tx *Tx) fetchFromParent(x *txEntry) error {
 	if err != nil {
 		return err
 	}
-	e := overlayEntry{Entry: space.Entry{Key: x.entry.Key, Value: from.entry.Value, Kind: from.entry.Kind, Deadline: from.entry.Deadline}}
+	e := space.Entry{Key: x.entry.Key, Value: from.entry.Value, Kind: from.entry.Kind, Deadline: from.entry.Deadline}
 	switch {
 	case !from.written:
 		e.Version, x.inherited = from.version, from.inherited
 	case from.present && !from.keepsLease:
-		e.lease = from.lease
-		if e.Deadline, err = tx.expectedDeadline(x.key.space, &e); err != nil {
+		if e.Deadline, err = tx.queue.ExpectedDeadline(tx.ctx, x.key.space, &e, from.lease); err != nil {
 			return err
 		}
 		fallthrough
 	default:
 		x.inherited = from.elements.freeze()
 	}
-	x.found(&e.Entry, from.present)
+	x.found(&e, from.present)
 	return nil
 }
 
 // noteContention takes over what a step has learned for the retry, when it used the elements of a structure.
 func (tx *Tx) noteContention(step *Tx) {
-	tx.queueState.writer = tx.queueState.writer || step.queueState.writer
+	tx.writer = tx.writer || step.writer
 	if step.conflict == nil {
 		return
 	}
 	tx.conflict = step.conflict
-	tx.queueState.batch.close() // it has cached the stale version
-	for k, written := range step.queueState.contended {
-		if x := tx.lookup(k); x != nil {
+	tx.queue.CloseBatch() // it has cached the stale version
+	for k, written := range step.queue.Contended() {
+		if x := tx.lookup(txnKey{k.Space, k.Key}); x != nil {
 			x.written = x.written || written
-			tx.lostAt(k)
+			tx.queue.LostAt(queuedTx{tx}, k)
 		}
 	}
 }
@@ -114,14 +113,14 @@ func (tx *Tx) addStep(number int, step *Tx) (added int, err error) {
 		}
 		list, added = append(list, p), added+len(p.Ops)+1
 	}
-	tx.steps.add(number, list)
+	tx.steps.Add(number, list)
 	return added, nil
 }
 
 // partsOfSteps is parts for a transaction that has run in steps.
 func (tx *Tx) partsOfSteps() (parts map[space.PartitionID]*cluster.TxnPart, home int) {
 	parts, home = tx.parts(false)
-	for _, p := range tx.steps.build() {
+	for _, p := range tx.steps.Build() {
 		if checks := parts[p.Partition]; checks != nil {
 			p.Ops = append(checks.Ops, p.Ops...)
 		}
@@ -130,22 +129,4 @@ func (tx *Tx) partsOfSteps() (parts map[space.PartitionID]*cluster.TxnPart, home
 		}
 	}
 	return parts, home
-}
-
-// splitAtSteps yields the operations between the OpSteps of each part.
-func splitAtSteps(parts []*cluster.TxnPart) iter.Seq[cluster.TxnPart] {
-	return func(yield func(cluster.TxnPart) bool) {
-		for _, p := range parts {
-			start := 0
-			for i := range len(p.Ops) + 1 {
-				if i < len(p.Ops) && p.Ops[i].Code != space.OpStep {
-					continue
-				}
-				if !yield(cluster.TxnPart{Partition: p.Partition, Ops: p.Ops[start:i]}) {
-					return
-				}
-				start = i + 1
-			}
-		}
-	}
 }

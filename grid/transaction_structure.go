@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -20,19 +21,11 @@ import (
 // If the structure is new or this process has a replica of it, the requests run on an O(1) copy. Otherwise each goes to
 // the leader as a query, together with the writes before it.
 
-// elementState is the uncommitted content of a structure.
-type elementState struct {
-	// Unless base is 0, the content is what the writes in tried make of the stored structure of that version.
-	base  space.Seq
-	tried [][]byte
-	local *structure.Structure // if base is 0
-}
-
 // txElements is what a transaction has done with the structure under one key.
 type txElements struct {
-	elementState // its local is set by freeze
-	editor       structure.Editor
-	kind         structure.Kind
+	txqueue.Elements // its Local is set by freeze
+	editor           structure.Editor
+	kind             structure.Kind
 
 	before []space.Op     // what the transaction has done to the key until then
 	writes [][]byte       // the requests that have changed something
@@ -123,8 +116,8 @@ func (tx *Tx) request(x *txEntry, req structure.Request, op *space.Op) (structur
 		return a.Result, err
 	}
 	d.work = d.work.Add(a.Result.Work)
-	if d.writes, tx.bytes = append(d.writes, op.Value), tx.bytes+len(op.Value); d.base != 0 {
-		d.tried = append(d.tried, op.Value)
+	if d.writes, tx.bytes = append(d.writes, op.Value), tx.bytes+len(op.Value); d.Base != 0 {
+		d.Tried = append(d.Tried, op.Value)
 	}
 	switch {
 	case a.Kind == 0: // the last element is gone
@@ -151,25 +144,25 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 	switch {
 	case !x.present:
 	case x.entry.Kind == Fields:
-		d.local = structure.MapOf(x.entry.Value)
+		d.Local = structure.MapOf(x.entry.Value)
 	case x.inherited != nil:
-		d.elementState = *x.inherited
-		d.tried = slices.Clip(d.tried)
+		d.Elements = *x.inherited
+		d.Tried = slices.Clip(d.Tried)
 	case inHandler: // if it has changed since its entry was read, the commit fails and the handler runs again
-		d.local = v.Elements(x.key.space, x.entry.Key)
-		x.torn = tx.tornAt(x, d.local)
+		d.Local = v.Elements(x.key.space, x.entry.Key)
+		x.torn = tx.tornAt(x, d.Local)
 	case tx.local():
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
 	default:
-		tx.queueState.writer = true // a snapshot has no elements for a retry
+		tx.writer = true // a snapshot has no elements for a retry
 		if tx.g.node != nil {
-			d.local = tx.g.node.Elements(x.key.space, x.entry.Key, x.version)
+			d.Local = tx.g.node.Elements(x.key.space, x.entry.Key, x.version)
 		}
-		if d.local == nil {
-			d.base = x.version
+		if d.Local == nil {
+			d.Base = x.version
 		}
 	}
-	d.editor.Reset(d.local)
+	d.editor.Reset(d.Local)
 	return d, nil
 }
 
@@ -181,7 +174,7 @@ func (tx *Tx) tornAt(x *txEntry, elements *structure.Structure) bool {
 
 // try returns the outcome of a request after the transaction's earlier ones.
 func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []byte) (a structure.Answer, err error) {
-	if d.base == 0 {
+	if d.Base == 0 {
 		a.Result, a.Refusal = d.editor.DoWhole(req)
 		if d.editor.Edits = d.editor.Edits[:0]; a.Result.Changed && d.editor.Exists() {
 			a.Kind, a.Root = d.editor.Kind(), d.editor.AppendRoot(nil)
@@ -190,7 +183,7 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 	}
 	l := &cluster.Lookup{Get: cluster.Get{
 		Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
-		Query: &structure.Query{Requests: append(slices.Clip(d.tried), encoded), Version: uint64(d.base)},
+		Query: &structure.Query{Requests: append(slices.Clip(d.Tried), encoded), Version: uint64(d.Base)},
 	}}
 	if tx.g.router.Read(tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
 		tx.g.readPages(tx.ctx, rpc.Tentative, l)
@@ -198,8 +191,8 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 	switch {
 	case l.Err == nil && l.Found.Answer == nil, errors.Is(l.Err, errPageLost):
 		x.written = x.written || structure.Writes(req) // so that the retry asks for an exclusive lock
-		tx.lostAt(x.key)
-		tx.queueState.batch.close() // it has cached the stale version
+		tx.queue.LostAt(queuedTx{tx}, x.key.inQueue())
+		tx.queue.CloseBatch() // it has cached the stale version
 		return a, tx.failed(tx.markConflict())
 	case l.Err != nil:
 		return a, tx.failed(l.Err)
@@ -240,9 +233,9 @@ func (d *txElements) appendOps(ops []space.Op, x *txEntry) []space.Op {
 }
 
 // freeze returns the content for the transactions behind this one in its batch. It returns nil for nil.
-func (d *txElements) freeze() *elementState {
+func (d *txElements) freeze() *txqueue.Elements {
 	if d == nil {
 		return nil
 	}
-	return &elementState{base: d.base, tried: d.tried, local: d.editor.Structure()}
+	return &txqueue.Elements{Base: d.Base, Tried: d.Tried, Local: d.editor.Structure()}
 }

@@ -37,9 +37,9 @@ func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
 	return err
 }
 
-// validated returns the run's error if its reads are still valid. Otherwise it returns a
+// validatedError returns the run's error if its reads are still valid. Otherwise it returns a
 // *retryableError, or the reason why validation failed.
-func (tx *Tx) validated(failure error) error {
+func (tx *Tx) validatedError(failure error) error {
 	late := tx.ctx.Err() != nil
 	unsure := tx.validateReads()
 	switch {
@@ -63,7 +63,7 @@ func (tx *Tx) validateReads() error {
 		err = tx.validateByPartition()
 	}
 	err = tx.markRetryable(err)
-	if err != nil && !isRetryable(err) && (tx.queueState.speculative || errors.Is(err, ErrNoSpace)) {
+	if err != nil && !isRetryable(err) && (tx.queue.Speculative() || errors.Is(err, ErrNoSpace)) {
 		return &retryableError{ErrConflict}
 	}
 	return err

@@ -1,15 +1,15 @@
-package grid
+package txqueue
 
 import (
 	"bytes"
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -19,14 +19,14 @@ const (
 	maxTxBatchBytes = 1 << 20
 	// maxTxBatchOps is the number of operations for one partition at which a batch is full. The largest
 	// transaction then still fits into the command.
-	maxTxBatchOps = space.MaxOps - 2*MaxTransactionKeys - 2
+	maxTxBatchOps = space.MaxOps - 2*MaxMemberKeys - 2
 	// The deadlines in a batch may differ by 1/deadlineSlack of the remaining time. The batch uses the
 	// earliest, so that no command outlives its caller's deadline.
 	deadlineSlack = 8
 )
 
 // txBatch is a batch of transactions from one queue. They run one at a time, each on its caller's
-// goroutine, and commit as a single transaction: see mergedCommit.
+// goroutine, and commit as a single transaction: see MergedCommit.
 //
 // writeOverlay holds the entries that the batch has read and its uncommitted writes. Each
 // transaction reads through it, so it runs speculatively on the results of those before it.
@@ -45,30 +45,19 @@ type txBatch struct {
 	mu           sync.Mutex
 	sealed       bool // the fields below are frozen
 	closing      bool // admit no more transactions
-	writeOverlay map[txnKey]overlayEntry
+	writeOverlay map[Key]Entry
 	members      []*txMember
 	ops          map[space.PartitionID]int // an upper bound on the operations of the commit
 	bytes        int
 }
 
-// overlayEntry is an entry as a batch has read or written it.
-type overlayEntry struct {
-	space.Entry
-	present     bool
-	speculative bool          // an uncommitted write of the batch, without a version yet
-	versionOnly bool          // it cannot be read from the overlay
-	lease       time.Duration // of a speculative entry whose Deadline is not known yet; otherwise Forever
-	users       int           // members that have read or written it
-	elements    *elementState // of a speculative structure
-}
-
 // txMember is a transaction in a batch. The fields after parts are valid once the batch is done.
 type txMember struct {
-	parts []*cluster.TxnPart
+	parts []*router.TxnPart
 
 	err error
 	// contended is the key at which the commit met another writer, if met is set.
-	contended txnKey
+	contended Key
 	met       bool
 	// alone means that the commit was refused, perhaps because of this member, which must try by itself.
 	alone bool
@@ -77,7 +66,7 @@ type txMember struct {
 func newTxBatch(q *txKeyQueue, merges bool) *txBatch {
 	return &txBatch{
 		queue: q, merges: merges, turnEnded: make(chan struct{}, 1), done: make(chan struct{}),
-		writeOverlay: map[txnKey]overlayEntry{}, ops: map[space.PartitionID]int{},
+		writeOverlay: map[Key]Entry{}, ops: map[space.PartitionID]int{},
 	}
 }
 
@@ -107,7 +96,7 @@ func (r *txBatch) full() bool {
 }
 
 // get looks an entry up in the overlay.
-func (r *txBatch) get(k txnKey) (e overlayEntry, known bool) {
+func (r *txBatch) get(k Key) (e Entry, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, known = r.writeOverlay[k]
@@ -115,11 +104,11 @@ func (r *txBatch) get(k txnKey) (e overlayEntry, known bool) {
 }
 
 // read caches a stored entry in the overlay.
-func (r *txBatch) read(k txnKey, e *space.Entry, present bool) {
+func (r *txBatch) read(k Key, e *space.Entry, present bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, known := r.writeOverlay[k]; !known && !r.sealed {
-		r.writeOverlay[k] = overlayEntry{Entry: *e, present: present, lease: Forever}
+		r.writeOverlay[k] = Entry{Entry: *e, Present: present, Lease: space.Forever}
 	}
 }
 
@@ -145,22 +134,22 @@ func (r *txBatch) close() {
 
 // Reasons why txBatch.add turns a transaction down.
 var (
-	errBatchSealed = errors.New("grid: the batch has gone on without the transaction")
-	errBatchStale  = errors.New("grid: the batch has another state of an entry")
-	errBatchFull   = errors.New("grid: the batch has no room for the partitions of the transaction")
+	errBatchSealed = errors.New("txqueue: the batch has gone on without the transaction")
+	errBatchStale  = errors.New("txqueue: the batch has another state of an entry")
+	errBatchFull   = errors.New("txqueue: the batch has no room for the partitions of the transaction")
 )
 
-// add makes a transaction a member, and applies its writes to the overlay, if it has any. entries are the
-// keys that it has used. last closes the batch behind it.
-func (r *txBatch) add(entries []*txEntry, parts []*cluster.TxnPart, writes, last bool) (*txMember, error) {
+// add makes a transaction a member, and applies its writes to the overlay, if it has any. last closes
+// the batch behind it.
+func (r *txBatch) add(t Transaction, parts []*router.TxnPart, writes, last bool) (*txMember, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case r.sealed:
 		return nil, errBatchSealed
-	case slices.ContainsFunc(entries, r.staleLocked):
+	case r.staleIndexLocked(t) >= 0:
 		return nil, errBatchStale
-	case len(r.members) > 0 && len(r.ops)+len(parts) > MaxTransactionPartitions:
+	case len(r.members) > 0 && len(r.ops)+len(parts) > space.MaxParticipants:
 		r.closing = true
 		return nil, errBatchFull
 	}
@@ -173,54 +162,61 @@ func (r *txBatch) add(entries []*txEntry, parts []*cluster.TxnPart, writes, last
 		r.ops[p.Partition] += len(p.Ops) + 1
 		last = last || r.ops[p.Partition] >= maxTxBatchOps
 	}
-	for _, x := range entries {
-		r.useLocked(x, writes)
+	for i := range t.Len() {
+		r.useLocked(t, i, writes)
 	}
 	m := &txMember{parts: parts}
 	r.members, r.closing = append(r.members, m), r.closing || last
 	return m, nil
 }
 
-// staleLocked reports whether an entry was read from a partition, but the batch has written it or has read
-// another version. That happens to what a transaction reads before its turn.
-func (r *txBatch) staleLocked(x *txEntry) bool {
-	e, known := r.writeOverlay[x.key]
-	return known && x.looked && !x.speculative && !x.acks() && (e.speculative || e.Version != x.version)
+// staleIndexLocked returns the first entry that was read from a partition although the batch has written it or has
+// read another version, or -1. That happens to what a transaction reads before its turn.
+func (r *txBatch) staleIndexLocked(t Transaction) int {
+	for i := range t.Len() {
+		x := t.Use(i)
+		e, known := r.writeOverlay[x.Key]
+		if known && x.Looked && !x.Speculative && !x.Acks && (e.Speculative || e.Version != x.Version) {
+			return i
+		}
+	}
+	return -1
 }
 
 // staleIndex returns the first of the entries because of which add has returned errBatchStale.
-func (r *txBatch) staleIndex(entries []*txEntry) int {
+func (r *txBatch) staleIndex(t Transaction) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.IndexFunc(entries, r.staleLocked)
+	return r.staleIndexLocked(t)
 }
 
-// useLocked records in the overlay what a new member has read or written.
-func (r *txBatch) useLocked(x *txEntry, writes bool) {
-	e, known := r.writeOverlay[x.key]
+// useLocked records in the overlay what a new member has done with its entry i.
+func (r *txBatch) useLocked(t Transaction, i int, writes bool) {
+	x := t.Use(i)
+	e, known := r.writeOverlay[x.Key]
 	switch {
-	case x.written && writes:
-		lease := x.lease
-		if x.keepsLease || !x.present {
-			lease = Forever
+	case x.Written && writes:
+		lease := x.Lease
+		if x.KeepsLease || !x.Present {
+			lease = space.Forever
 		}
-		if x.keepsLease && e.speculative {
-			lease = e.lease
+		if x.KeepsLease && e.Speculative {
+			lease = e.Lease
 		}
-		entry := space.Entry{Key: x.entry.Key, Value: bytes.Clone(x.entry.Value), Kind: x.entry.Kind, Deadline: x.entry.Deadline}
-		e = overlayEntry{Entry: entry, present: x.present, speculative: true, lease: lease, users: e.users, elements: x.elements.freeze()}
+		entry := space.Entry{Key: x.Entry.Key, Value: bytes.Clone(x.Entry.Value), Kind: x.Entry.Kind, Deadline: x.Entry.Deadline}
+		e = Entry{Entry: entry, Present: x.Present, Speculative: true, Lease: lease, users: e.users, Elements: t.Elements(i)}
 	case known:
-	case x.looked && (x.written || x.dropped):
+	case x.Looked && (x.Written || x.Dropped):
 		// Its value is that of a write which is not committed. The version is all that later members need.
-		e = overlayEntry{Entry: space.Entry{Version: x.version}, versionOnly: true}
-	case x.looked:
-		entry := space.Entry{Key: x.entry.Key, Value: x.entry.Value, Kind: x.entry.Kind, Version: x.version, Deadline: x.entry.Deadline}
-		e = overlayEntry{Entry: entry, present: x.present, lease: Forever}
+		e = Entry{Entry: space.Entry{Version: x.Version}, versionOnly: true}
+	case x.Looked:
+		entry := space.Entry{Key: x.Entry.Key, Value: x.Entry.Value, Kind: x.Entry.Kind, Version: x.Version, Deadline: x.Entry.Deadline}
+		e = Entry{Entry: entry, Present: x.Present, Lease: space.Forever}
 	default:
 		return
 	}
 	e.users++
-	r.writeOverlay[x.key] = e
+	r.writeOverlay[x.Key] = e
 }
 
 // txBatchResult summarizes a committed batch for the throttle.
@@ -238,7 +234,7 @@ func (r *txBatch) seal() {
 }
 
 // commit sends a sealed batch and sets the outcomes of its members. It returns the parts that took effect.
-func (r *txBatch) commit(ctx context.Context, to routes) (committed []*cluster.TxnPart) {
+func (r *txBatch) commit(ctx context.Context, to Router) (committed []*router.TxnPart) {
 	if len(r.members) == 0 {
 		return nil
 	}
@@ -258,25 +254,25 @@ func (r *txBatch) commit(ctx context.Context, to routes) (committed []*cluster.T
 
 // commitTogether commits members as one transaction, and sets their outcomes. It returns the parts that took
 // effect. If the writes of one of several members are refused, it returns that member's index, and otherwise -1.
-func commitTogether(ctx context.Context, to routes, members []*txMember) (committed []*cluster.TxnPart, suspect int) {
-	parts, merged := members[0].parts, newMergedCommit()
+func commitTogether(ctx context.Context, to Router, members []*txMember) (committed []*router.TxnPart, suspect int) {
+	parts, merged := members[0].parts, NewMergedCommit()
 	if len(members) > 1 {
 		for i, m := range members {
-			merged.add(i, m.parts)
+			merged.Add(i, m.parts)
 		}
-		parts = merged.build()
+		parts = merged.Build()
 	}
 	err := to.Transact(ctx, parts)
 	contended, met := contendedKey(parts)
 	// A refusal is about the writes of one member, and is no answer for the others.
-	refused := len(members) > 1 && err != nil && (!isContention(err) || outOfMemory(err)) && !errors.Is(err, ErrIndeterminate) && !errors.Is(err, ErrUnavailable)
+	refused := len(members) > 1 && err != nil && (!IsContention(err) || OutOfMemory(err)) && !errors.Is(err, rpc.ErrIndeterminate) && !errors.Is(err, rpc.ErrUnavailable)
 	suspect = -1
 	if p, at := failedOp(parts); refused && p != nil {
 		suspect = merged.writer(p.Partition, at)
 	}
 	for i, m := range members {
 		if m.err, m.contended, m.met, m.alone = err, contended, met, refused && (suspect < 0 || suspect == i); refused {
-			m.err = ErrConflict
+			m.err = space.ErrConflict
 		}
 	}
 	if err != nil {
@@ -286,10 +282,10 @@ func commitTogether(ctx context.Context, to routes, members []*txMember) (commit
 }
 
 // commitApart sends a command for each member, in order.
-func (r *txBatch) commitApart(ctx context.Context, to routes) {
-	calls := make([]*cluster.Call, len(r.members))
+func (r *txBatch) commitApart(ctx context.Context, to Router) {
+	calls := make([]*router.Call, len(r.members))
 	for i, m := range r.members {
-		calls[i] = &cluster.Call{Partition: m.parts[0].Partition, Ops: m.parts[0].Ops, Once: true}
+		calls[i] = &router.Call{Partition: m.parts[0].Partition, Ops: m.parts[0].Ops, Once: true}
 	}
 	to.Do(ctx, calls)
 	for i, m := range r.members {

@@ -1,4 +1,4 @@
-package grid
+package txqueue
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -13,13 +14,13 @@ import (
 func TestALineOfTransactionsIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var ls txKeyQueues
-	key := txnKey{1, "hot"}
+	var ls Queues
+	key := Key{1, "hot"}
 	ln := &txKeyQueue{wake: make(chan struct{}, 1), cancel: func() {}}
 	ls.mu.by = map[queueKey]*txKeyQueue{{key: key}: ln}
 	ls.count.Add(1)
 	enqueue := func(number uint64) (*txWaiter, error) {
-		return ls.enqueue(ctx, nil, &txQueueState{txRetryState: txRetryState{number: number}}, key)
+		return ls.enqueue(ctx, nil, &State{txRetryState: txRetryState{number: number}}, key)
 	}
 	var last *txWaiter
 	for i := range uint64(maxTxQueue) {
@@ -27,7 +28,7 @@ func TestALineOfTransactionsIsBounded(t *testing.T) {
 			t.Fatalf("no room for number %d", i+1)
 		}
 	}
-	if _, err := enqueue(maxTxQueue + 1); !errors.Is(err, ErrLineFull) {
+	if _, err := enqueue(maxTxQueue + 1); !errors.Is(err, rpc.ErrLineFull) {
 		t.Errorf("one more: %v", err)
 	}
 	ls.end(ln)
@@ -78,13 +79,14 @@ func TestThePaceOfALineOfTransactions(t *testing.T) {
 
 // A user of a secured grid never sees what a batch has read with another user's rights.
 func TestUsersDoNotShareAQueue(t *testing.T) {
-	g, key := &Grid{}, txnKey{1, "hot"}
-	g.keyQueues.mu.by = map[queueKey]*txKeyQueue{{key: key}: {}}
-	g.keyQueues.count.Add(1)
+	var qs Queues
+	key := Key{1, "hot"}
+	qs.mu.by = map[queueKey]*txKeyQueue{{key: key}: {}}
+	qs.count.Add(1)
 	ctx, cancel := context.WithTimeout(access.With(t.Context(), &access.Who{}), time.Second)
 	defer cancel()
-	tx := &Tx{g: g, ctx: ctx, queueState: txQueueState{txRetryState: txRetryState{number: 1, who: access.From(ctx)}}}
-	if known, err := tx.fetchQueued(&txEntry{key: key}, false); known || err != nil || tx.queueState.waited {
-		t.Errorf("known: %t, in line: %t, %v", known, tx.queueState.waited, err)
+	state := &State{txRetryState: txRetryState{queues: &qs, number: 1, who: access.From(ctx)}}
+	if _, known, err := state.Read(ctx, key, NeedContent); known || err != nil || state.Waits() > 0 {
+		t.Errorf("known: %t, waits: %d, error: %v; want a read that passes the queue", known, state.Waits(), err)
 	}
 }

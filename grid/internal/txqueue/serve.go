@@ -1,4 +1,4 @@
-package grid
+package txqueue
 
 import (
 	"context"
@@ -14,13 +14,13 @@ import (
 const (
 	// A batch admits more transactions after its first one has run for as long as the last commit took, so that
 	// the commit costs at most half of the time. minTxBatchWindow and maxTxBatchWindow bound that.
-	minTxBatchWindow, maxTxBatchWindow = 5 * time.Millisecond, txRunTimeout / 2
-	// txRunTimeout limits how long a batch waits for its transactions to run; after that the queue continues
+	minTxBatchWindow, maxTxBatchWindow = 5 * time.Millisecond, RunTimeout / 2
+	// RunTimeout limits how long a batch waits for its transactions to run; after that the queue continues
 	// without the running one.
-	txRunTimeout = 100 * time.Millisecond
-	// maxTxPatience is how long a batch waits at most for a transaction that has exceeded txRunTimeout
+	RunTimeout = 100 * time.Millisecond
+	// maxTxPatience is how long a batch waits at most for a transaction that has exceeded RunTimeout
 	// before. It leaves time to commit within the lease of the locks.
-	maxTxPatience = keylock.Lease - txRunTimeout
+	maxTxPatience = keylock.Lease - RunTimeout
 	// barrierTime is how long after a lost conflict the locks of a queue come with a barrier. Without one,
 	// a batch loses to writes that were in flight when it got its locks. With one, it takes a log round more.
 	barrierTime = 250 * time.Millisecond
@@ -28,7 +28,7 @@ const (
 
 // serve locks the keys of a queue, and fills and commits a batch, until the queue is idle or the throttle
 // ends it.
-func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
+func (qs *Queues) serve(ctx context.Context, to Router, q *txKeyQueue) {
 	throttle := newTxThrottle(time.Now())
 	var lost time.Time // when a batch last met another writer
 	window := minTxBatchWindow
@@ -69,7 +69,7 @@ func (qs *txKeyQueues) serve(ctx context.Context, to routes, q *txKeyQueue) {
 
 // awaitWaiter blocks until a transaction is queued, and returns the keys to lock for its batch. It returns
 // nil if the queue is to end.
-func (qs *txKeyQueues) awaitWaiter(ctx context.Context, q *txKeyQueue, lingers bool) map[txnKey]bool {
+func (qs *Queues) awaitWaiter(ctx context.Context, q *txKeyQueue, lingers bool) map[Key]bool {
 	over := time.NewTimer(txQueueLinger)
 	defer over.Stop()
 	for ctx.Err() == nil {
@@ -91,12 +91,12 @@ func (qs *txKeyQueues) awaitWaiter(ctx context.Context, q *txKeyQueue, lingers b
 }
 
 // fill admits transactions one at a time, and waits for each to run.
-func (qs *txKeyQueues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch, window time.Duration) {
+func (qs *Queues) fill(ctx context.Context, q *txKeyQueue, batch *txBatch, window time.Duration) {
 	t := qs.admitNext(q, batch, true)
 	if t == nil {
 		return
 	}
-	timeout := time.NewTimer(max(txRunTimeout, t.patience))
+	timeout := time.NewTimer(max(RunTimeout, t.patience))
 	defer timeout.Stop()
 	var first time.Time // when the first transaction finished its turn
 	for {

@@ -1,22 +1,23 @@
-package grid
+package txqueue
 
 import (
+	"iter"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// mergedCommit is the commit of several transactions as one. Each transaction has run on the writes of
+// MergedCommit is the commit of several transactions as one. Each transaction has run on the writes of
 // those before it, so only the first use of a key can be validated against a partition. Later checks of
 // that key are left out: txBatch.add has compared them with the overlay.
 //
 // In each partition the checks come first, and then the writes in the order of the transactions. An
 // OpStep precedes a transaction that writes a key again, so that every write becomes a change.
-type mergedCommit struct {
+type MergedCommit struct {
 	parts map[space.PartitionID]*mergedPart
 	// steps has the step of its partition in which each key was last written, or 0 if it was only checked.
-	steps map[txnKey]int
+	steps map[Key]int
 	// txns is the number of transactions so far, as the places of writes count them. One that is added may
 	// itself be several.
 	txns uint32
@@ -29,13 +30,14 @@ type mergedPart struct {
 	step           int
 }
 
-func newMergedCommit() *mergedCommit {
-	return &mergedCommit{parts: map[space.PartitionID]*mergedPart{}, steps: map[txnKey]int{}}
+// NewMergedCommit returns a commit without transactions.
+func NewMergedCommit() *MergedCommit {
+	return &MergedCommit{parts: map[space.PartitionID]*mergedPart{}, steps: map[Key]int{}}
 }
 
-// add appends the parts of the transaction with the given number. They have only checks, writes, takes,
+// Add appends the parts of the transaction with the given number. They have only checks, writes, takes,
 // operations on structures and OpStep.
-func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
+func (m *MergedCommit) Add(number int, parts []*router.TxnPart) {
 	first := m.txns
 	for p := range splitAtSteps(parts) {
 		part := m.parts[p.Partition]
@@ -43,13 +45,13 @@ func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
 			part = &mergedPart{step: 1}
 			m.parts[p.Partition] = part
 		}
-		if slices.ContainsFunc(p.Ops, func(o space.Op) bool { return opWrites(o) && m.steps[keyOfOp(&o)] == part.step }) {
+		if slices.ContainsFunc(p.Ops, func(o space.Op) bool { return OpWrites(o) && m.steps[keyOfOp(&o)] == part.step }) {
 			part.writes, part.writers = append(part.writes, space.Op{Code: space.OpStep}), append(part.writers, number)
 			part.step++
 		}
 		for i := range p.Ops {
 			o := &p.Ops[i]
-			if opWrites(*o) {
+			if OpWrites(*o) {
 				part.writes, part.writers = append(part.writes, m.renumbered(*o, first)), append(part.writers, number)
 				m.steps[keyOfOp(o)] = part.step
 			} else if _, used := m.steps[keyOfOp(o)]; !used {
@@ -61,7 +63,7 @@ func (m *mergedCommit) add(number int, parts []*cluster.TxnPart) {
 }
 
 // renumbered returns a write whose transaction is counted from first.
-func (m *mergedCommit) renumbered(o space.Op, first uint32) space.Op {
+func (m *MergedCommit) renumbered(o space.Op, first uint32) space.Op {
 	if o.Place.Write != 0 {
 		o.Place.Txn += first
 		m.txns = max(m.txns, o.Place.Txn+1)
@@ -69,16 +71,16 @@ func (m *mergedCommit) renumbered(o space.Op, first uint32) space.Op {
 	return o
 }
 
-// build returns the parts of the commit. The home comes first: it is the partition with the most writes,
+// Build returns the parts of the commit. The home comes first: it is the partition with the most writes,
 // which has the hottest key, and is the only one whose keys are not locked across a log round.
-func (m *mergedCommit) build() []*cluster.TxnPart {
-	parts := make([]*cluster.TxnPart, 0, len(m.parts))
+func (m *MergedCommit) Build() []*router.TxnPart {
+	parts := make([]*router.TxnPart, 0, len(m.parts))
 	for id, part := range m.parts {
 		if ops := slices.Concat(part.checks, part.writes); len(ops) > 0 {
-			parts = append(parts, &cluster.TxnPart{Partition: id, Ops: ops})
+			parts = append(parts, &router.TxnPart{Partition: id, Ops: ops})
 		}
 	}
-	slices.SortFunc(parts, func(a, b *cluster.TxnPart) int {
+	slices.SortFunc(parts, func(a, b *router.TxnPart) int {
 		if more := len(m.parts[b.Partition].writes) - len(m.parts[a.Partition].writes); more != 0 {
 			return more
 		}
@@ -89,17 +91,17 @@ func (m *mergedCommit) build() []*cluster.TxnPart {
 
 // writer returns the number of the transaction that an operation of a built part belongs to, or -1 for
 // a check.
-func (m *mergedCommit) writer(p space.PartitionID, op int) int {
+func (m *MergedCommit) writer(p space.PartitionID, op int) int {
 	if part := m.parts[p]; op >= len(part.checks) {
 		return part.writers[op-len(part.checks)]
 	}
 	return -1
 }
 
-func keyOfOp(o *space.Op) txnKey { return txnKey{o.Space, string(o.Key)} }
+func keyOfOp(o *space.Op) Key { return Key{o.Space, string(o.Key)} }
 
 // failedOp returns the operation that has aborted a commit. The part is nil if the results name none.
-func failedOp(parts []*cluster.TxnPart) (part *cluster.TxnPart, op int) {
+func failedOp(parts []*router.TxnPart) (part *router.TxnPart, op int) {
 	for _, p := range parts {
 		at := slices.IndexFunc(p.Results, func(r space.Result) bool { return r.Code != space.OK && r.Code != space.CodeAborted })
 		if at >= 0 && at < len(p.Ops) {
@@ -110,11 +112,29 @@ func failedOp(parts []*cluster.TxnPart) (part *cluster.TxnPart, op int) {
 }
 
 // contendedKey returns the key at which a commit has met another writer, if there is one.
-func contendedKey(parts []*cluster.TxnPart) (k txnKey, ok bool) {
+func contendedKey(parts []*router.TxnPart) (k Key, ok bool) {
 	p, at := failedOp(parts)
 	if p == nil || len(p.Ops[at].Key) == 0 {
 		return k, false
 	}
 	code := p.Results[at].Code
 	return keyOfOp(&p.Ops[at]), code == space.CodeConflict || code == space.CodeLocked
+}
+
+// splitAtSteps yields the operations between the OpSteps of each part.
+func splitAtSteps(parts []*router.TxnPart) iter.Seq[router.TxnPart] {
+	return func(yield func(router.TxnPart) bool) {
+		for _, p := range parts {
+			start := 0
+			for i := range len(p.Ops) + 1 {
+				if i < len(p.Ops) && p.Ops[i].Code != space.OpStep {
+					continue
+				}
+				if !yield(router.TxnPart{Partition: p.Partition, Ops: p.Ops[start:i]}) {
+					return
+				}
+				start = i + 1
+			}
+		}
+	}
 }

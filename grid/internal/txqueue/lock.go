@@ -1,11 +1,12 @@
-package grid
+package txqueue
 
 import (
 	"context"
 	"maps"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -13,17 +14,17 @@ import (
 // make other clients, handlers and plain writes take turns with the queue. A batch that did not get
 // them runs anyway, since its commit validates everything.
 type batchLocks struct {
-	to    routes
+	to    Router
 	owner space.TxnID
 	// groups has one locked partition of each group.
-	groups map[cluster.GroupID]space.PartitionID
+	groups map[control.GroupID]space.PartitionID
 }
 
 // acquire locks keys, and puts their entries into the overlay of a batch. A key maps to whether its lock is
 // exclusive. The groups are locked one after the other in ascending order, which rules out deadlocks. With
 // barrier, each leader first waits for the writes that are in flight.
-func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[txnKey]bool, barrier bool) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.TxnTime)
+func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[Key]bool, barrier bool) {
+	ctx, cancel := context.WithTimeout(ctx, router.TxnTime)
 	defer cancel()
 	first := space.Op{Code: space.OpLock, Txn: l.owner}
 	if barrier {
@@ -31,20 +32,20 @@ func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[txnKey]bo
 	}
 	state := l.to.State()
 	table := state.Table
-	byPartition, byGroup := map[space.PartitionID]*cluster.Call{}, map[cluster.GroupID][]*cluster.Call{}
+	byPartition, byGroup := map[space.PartitionID]*router.Call{}, map[control.GroupID][]*router.Call{}
 	for k, exclusive := range keys {
-		op := space.Op{Code: space.OpCheck, Space: k.space, Key: []byte(k.key)}
+		op := space.Op{Code: space.OpCheck, Space: k.Space, Key: []byte(k.Key)}
 		if exclusive {
 			op.Code = space.OpRead
 		}
 		p := state.PartitionOf(op.Space, op.Key)
 		if byPartition[p] == nil {
-			byPartition[p] = &cluster.Call{Partition: p, Ops: []space.Op{first}, Once: true}
+			byPartition[p] = &router.Call{Partition: p, Ops: []space.Op{first}, Once: true}
 			byGroup[table[p]] = append(byGroup[table[p]], byPartition[p])
 		}
 		byPartition[p].Ops = append(byPartition[p].Ops, op)
 	}
-	l.groups = make(map[cluster.GroupID]space.PartitionID, len(byGroup))
+	l.groups = make(map[control.GroupID]space.PartitionID, len(byGroup))
 	for _, g := range slices.Sorted(maps.Keys(byGroup)) {
 		l.groups[g] = byGroup[g][0].Partition
 		l.to.Do(ctx, byGroup[g])
@@ -55,7 +56,7 @@ func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[txnKey]bo
 }
 
 // cacheLocked puts the entries that a lock request has returned into the overlay of a batch.
-func cacheLocked(r *txBatch, c *cluster.Call) {
+func cacheLocked(r *txBatch, c *router.Call) {
 	if c.Err != nil || len(c.Reply.Results) != len(c.Ops) {
 		return
 	}
@@ -71,19 +72,19 @@ func cacheLocked(r *txBatch, c *cluster.Call) {
 
 // release gives up the locks that a commit has not released. A leader does that by itself when it has
 // installed writes of the owner. If a release is lost, the lock expires.
-func (l *batchLocks) release(ctx context.Context, committed []*cluster.TxnPart) {
+func (l *batchLocks) release(ctx context.Context, committed []*router.TxnPart) {
 	table := l.to.State().Table
-	if slices.ContainsFunc(committed, func(p *cluster.TxnPart) bool { return slices.ContainsFunc(p.Ops, opWrites) }) {
+	if slices.ContainsFunc(committed, func(p *router.TxnPart) bool { return slices.ContainsFunc(p.Ops, OpWrites) }) {
 		for _, p := range committed {
 			delete(l.groups, table[p.Partition])
 		}
 	}
-	var calls []*cluster.Call
+	var calls []*router.Call
 	for _, p := range l.groups {
-		calls = append(calls, &cluster.Call{Partition: p, Ops: []space.Op{{Code: space.OpLock, Txn: l.owner}}, Once: true})
+		calls = append(calls, &router.Call{Partition: p, Ops: []space.Op{{Code: space.OpLock, Txn: l.owner}}, Once: true})
 	}
 	if len(calls) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, txRunTimeout)
+		ctx, cancel := context.WithTimeout(ctx, RunTimeout)
 		defer cancel()
 		l.to.Do(ctx, calls)
 	}

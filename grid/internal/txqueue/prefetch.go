@@ -1,9 +1,9 @@
-package grid
+package txqueue
 
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -16,10 +16,10 @@ import (
 const maxBatchPrefetch = 512
 
 // likelyKeys returns the keys that the oldest waiters of a queue will probably read.
-func (qs *txKeyQueues) likelyKeys(q *txKeyQueue) map[txnKey]struct{} {
+func (qs *Queues) likelyKeys(q *txKeyQueue) map[Key]struct{} {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	keys := map[txnKey]struct{}{}
+	keys := map[Key]struct{}{}
 	for _, t := range q.waiting[:min(len(q.waiting), maxTxBatch)] {
 		for _, k := range t.likely {
 			if keys[k] = struct{}{}; len(keys) == maxBatchPrefetch {
@@ -32,23 +32,23 @@ func (qs *txKeyQueues) likelyKeys(q *txKeyQueue) map[txnKey]struct{} {
 
 // prefetch reads those of keys into the overlay that it lacks. A key that is locked or cannot be read in time is left to
 // its transaction.
-func (r *txBatch) prefetch(ctx context.Context, to routes, keys map[txnKey]struct{}) {
-	var lookups []*cluster.Lookup
+func (r *txBatch) prefetch(ctx context.Context, to Router, keys map[Key]struct{}) {
+	var lookups []*router.Lookup
 	for k := range keys {
 		if _, known := r.get(k); !known {
-			key := []byte(k.key)
-			lookups = append(lookups, &cluster.Lookup{Get: cluster.Get{Partition: to.State().PartitionOf(k.space, key), Space: k.space, Key: key, Settled: true}})
+			key := []byte(k.Key)
+			lookups = append(lookups, &router.Lookup{Get: rpc.Get{Partition: to.State().PartitionOf(k.Space, key), Space: k.Space, Key: key, Settled: true}})
 		}
 	}
 	if len(lookups) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, txRunTimeout)
+	ctx, cancel := context.WithTimeout(ctx, RunTimeout)
 	defer cancel()
 	to.Read(ctx, rpc.Speculative, lookups)
 	for _, l := range lookups {
 		if l.Err == nil && (l.Found.Code == space.OK || l.Found.Code == space.CodeNotFound) {
-			r.read(txnKey{l.Space, string(l.Key)}, &l.Found.Entry, l.Found.Code == space.OK)
+			r.read(Key{l.Space, string(l.Key)}, &l.Found.Entry, l.Found.Code == space.OK)
 		}
 	}
 }
