@@ -80,6 +80,7 @@ var restrictions = []restriction{
 
 	// The order inside grid. Only its root and grid/internal connect a cluster with pumps, writers and readers.
 	{pkg: "grid/replica/...", only: []string{"grid/space/...", "internal/..."}},
+	{pkg: "grid/internal/txqueue", only: clientSide},
 	{pkg: "grid/internal/view", only: []string{"grid/space", "grid/internal/pending", "internal/..."}},
 	{pkg: "grid/cluster/internal/...", only: append([]string{"grid/cluster/internal/..."}, clientSide...)},
 	{pkg: "grid/cluster/...", only: append([]string{"grid/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
