@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // A handler that may use any partition runs in Transact, on the member that leads the partition of its
@@ -72,7 +73,7 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 	}
 	x.trace = tracing.NewCall(ctx, call.Unit, call.Handler, string(g.node.Name()))
 	defer x.trace.End()
-	go func() { x.answer <- acrossError(g.Transact(ctx, x.run)) }()
+	go func() { x.answer <- acrossError(g.transact(ctx, hosting.OptionsOf(ctx), x.run)) }()
 	select {
 	case err := <-x.answer:
 		if err != nil {
@@ -106,25 +107,27 @@ type acrossCall struct {
 }
 
 // run is the function of the call's transaction.
-func (x *acrossCall) run(tx *Tx) error {
+func (x *acrossCall) run(s *gridSource) error {
 	if x.abandoned.Load() {
 		return errAbandoned
 	}
-	if x.onFollower && tx.retried {
+	if x.onFollower && s.retried {
 		if x.rerun {
 			return rpc.ErrLeaderOnly
 		}
 		x.rerun = true
-		tx.queue.ForgetContended() // the queues are the leader's
+		s.queue.ForgetContended() // the queues are the leader's
 	}
-	tx.call, tx.unversioned = x.call, true
-	key := dedupKey(&x.named, tx.g.Partitions())
+	tx := &s.tx
+	new(handlerRun).attach(tx, x.call)
+	s.unversioned = true
+	key := dedupKey(&x.named, s.g.Partitions())
 	var known bool
 	var err error
 	// A retry must not take its turn for this read: it has yet to get a slot, and the calls behind it hold those.
-	tx.queue.Bypass(true)
+	s.queue.Bypass(true)
 	x.record, known, err = x.handler.recall(tx, key)
-	tx.queue.Bypass(false)
+	s.queue.Bypass(false)
 	if known || err != nil {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err

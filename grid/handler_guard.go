@@ -70,7 +70,7 @@ func (r handlerGuard) WaitAny(ctx context.Context, op space.Op) (space.Reply, er
 	return r.routes.WaitAny(ctx, op)
 }
 
-// checkOutsideCommit is checkOutsideWrite for a transaction, which may be read-only. Tx.send calls
+// checkOutsideCommit is checkOutsideWrite for a transaction, which may be read-only. gridSource.send calls
 // it rather than the decorator, because a queued transaction is sent with another context.
 func checkOutsideCommit(ctx context.Context, parts []*cluster.TxnPart) error {
 	run := hosting.RunOf(ctx)

@@ -55,37 +55,36 @@ func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, requ
 // invokeOnce is invoke for a call with an id. Every outcome goes through the log, guarded by a
 // check of the deduplication record: a duplicate may be just ahead of this call, and may be the
 // reason why the handler rejects it.
-func (h *hostedHandler) invokeOnce(tx *Tx) ([]space.Op, error) {
-	def := tx.view.Definition(answerSpace)
+func (h *hostedHandler) invokeOnce(s *partitionSource) ([]space.Op, error) {
+	def := s.view.Definition(answerSpace)
 	if def == nil {
 		return nil, fmt.Errorf("%w: this member has not heard of space %s", ErrUnavailable, answerSpace)
 	}
-	key := dedupKey(tx.call, tx.view.Partitions())
-	a, known, err := h.recall(tx, key)
+	key := dedupKey(s.run.call, s.view.Partitions())
+	a, known, err := h.recall(&s.tx, key)
 	switch {
 	case err != nil:
 		return nil, err
 	case known:
-		return a.appendTo(tx.command(false)), nil
+		return a.appendTo(s.command(false)), nil
 	}
-	a.Response, err = h.run(tx, tx.view.Abandon)
-	if tx.broken != nil {
-		return tx.command(false), tx.broken
+	a.Response, err = h.run(&s.tx, s.view.Abandon)
+	if broken := s.commit(err == nil); broken != nil {
+		return s.ops, broken
 	}
-	ops := tx.command(err == nil)
 	if err != nil && !a.refuse(err) {
-		return a.appendTo(ops), nil
+		return a.appendTo(s.ops), nil
 	}
 	value, err := Marshal(&a)
 	if err != nil {
 		return nil, err
 	}
-	return a.appendTo(append(ops, space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
+	return a.appendTo(append(s.ops, space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
 }
 
 // recall reads the deduplication record of a call. If there is none, it returns the start of a new one.
 func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, err error) {
-	request := space.Fingerprint(tx.call.Body)
+	request := space.Fingerprint(tx.handler.call.Body)
 	kept, err := tx.read(answerSpace, key, true)
 	if errors.Is(err, ErrNotFound) {
 		return dedupRecord{Request: request}, false, nil

@@ -38,7 +38,6 @@ const (
 // batchView is a leaderView on whose writes later calls may run: see package hotkey.
 type batchView interface {
 	leaderView
-	structureView
 	Predict(id space.ID, e space.Entry, present bool, elements *structure.Structure)
 	Mark() space.Op
 	CountRun() int
@@ -73,14 +72,15 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 	if handler == nil || v.CountRun() > maxPortRuns {
 		return nil, &HandlerError{Code: codePortBusy}
 	}
-	tx := &Tx{ctx: ctx, call: call, view: v, port: &hosting.PortTxn{Receivers: v.Receivers}}
-	response, err := (*handler).Serve(hosting.WithOptions(ctx, hosting.Options{Txn: tx.port}), &Txn{tx}, call.Body)
+	s := newPartitionSource(ctx, call, v, nil)
+	tx, port := &s.tx, &hosting.PortTxn{Receivers: v.Receivers}
+	response, err := (*handler).Serve(hosting.WithOptions(ctx, hosting.Options{Txn: port}), &s.run.txn, call.Body)
 	if slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.torn }) {
 		// The checks abort this command, and the call runs again in the queue of that key.
-		return append(tx.command(false), respond(nil)), nil
+		return append(s.command(false), respond(nil)), nil
 	}
-	ops := tx.command(true)
-	if who := tx.port.Who; who != nil {
+	ops := s.command(true)
+	if who := port.Who; who != nil {
 		check := who.Checker(h.grid.Load().unguarded.State())
 		err = cmp.Or(err, check.Ops(ops))
 	}
@@ -93,8 +93,8 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 		return ops, &HandlerError{Code: codePortRead, Message: string(response)}
 	}
 	for i := range ops {
-		if o := &ops[i]; tx.port.Labeler != nil && opWrites(*o) {
-			o.Label = tx.port.Labeler(o.Space, o.Key)
+		if o := &ops[i]; port.Labeler != nil && opWrites(*o) {
+			o.Label = port.Labeler(o.Space, o.Key)
 		}
 	}
 	tx.predict(v, h.grid.Load().unguarded.State())

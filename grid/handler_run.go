@@ -23,6 +23,30 @@ const (
 // errAbandoned ends a run whose caller has already been told of the timeout.
 var errAbandoned = fmt.Errorf("%w: the handler has run out of time", ErrUnavailable)
 
+// errStaleRun ends a run whose read set is known to be stale.
+var errStaleRun = fmt.Errorf("%w: others change what the handler reads before it is done", ErrUnavailable)
+
+// handlerRun is one run of a handler in a transaction, whatever its source.
+type handlerRun struct {
+	call *cluster.Invocation
+	// scope and txn are the context and the transaction that the handler receives.
+	scope hosting.Run
+	txn   Txn
+}
+
+// attach makes tx the transaction of a run of call.
+func (r *handlerRun) attach(tx *Tx, call *cluster.Invocation) {
+	r.call, r.txn.Tx, tx.handler = call, tx, r
+}
+
+// task returns the unit's function that runs, or nil. r may be nil.
+func (r *handlerRun) task() *hosting.Task {
+	if r == nil {
+		return nil
+	}
+	return r.scope.Task
+}
+
 // hostedHandler is a handler with its limits and metrics.
 type hostedHandler struct {
 	Handler
@@ -33,20 +57,20 @@ type hostedHandler struct {
 
 // invoke runs one call, and returns what cluster.Invoker does.
 func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
-	tx, buf := newLocal(ctx, call, v)
-	defer buf.release(tx)
-	tx.member = h.g
+	s := newPartitionSource(ctx, call, v, h.g)
+	buf := borrowBuffer(&s.tx)
+	defer buf.release(&s.tx)
 	if call.ID != "" {
-		return h.invokeOnce(tx)
+		return h.invokeOnce(s)
 	}
-	response, err := h.run(tx, v.Abandon)
-	switch {
-	case tx.broken != nil:
-		return tx.command(false), tx.broken
-	case err != nil:
-		return tx.command(false), refusalOf(err)
+	response, err := h.run(&s.tx, v.Abandon)
+	if broken := s.commit(err == nil); broken != nil {
+		return s.ops, broken
 	}
-	return append(tx.command(true), respond(response)), nil
+	if err != nil {
+		return s.ops, refusalOf(err)
+	}
+	return append(s.ops, respond(response)), nil
 }
 
 func respond(response []byte) space.Op {
@@ -93,7 +117,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 			h.task.Abandon()
 			h.task.Report(hosting.TimedOut, "a handler has run out of time and is abandoned", "timeout", h.Timeout)
 			abandon(&HandlerError{
-				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.call.Handler, tx.call.Unit, h.Timeout),
+				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.handler.call.Handler, tx.handler.call.Unit, h.Timeout),
 			})
 			cancel(context.DeadlineExceeded)
 		})
@@ -131,10 +155,11 @@ func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 		if r := recover(); r != nil {
 			h.task.Report(hosting.Panicked, "a handler has panicked", "panic", r, "stack", string(debug.Stack()))
 			err = &HandlerError{
-				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of the member has the stack)", tx.call.Handler, tx.call.Unit, r),
+				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of the member has the stack)", tx.handler.call.Handler, tx.handler.call.Unit, r),
 			}
 		}
 	}()
-	tx.scope = hosting.Run{Context: tx.ctx, Task: h.task, RefuseWrites: h.RefuseWrites}
-	return h.Serve(&tx.scope, &Txn{tx}, tx.call.Body)
+	run := tx.handler
+	run.scope = hosting.Run{Context: tx.ctx, Task: h.task, RefuseWrites: h.RefuseWrites}
+	return h.Serve(&run.scope, &run.txn, run.call.Body)
 }

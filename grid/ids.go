@@ -40,7 +40,7 @@ func (v TxSpace[T]) NextID() (int64, error) {
 		return 0, err
 	}
 	ctx := v.tx.ctx
-	if v.tx.local() {
+	if v.tx.source.asGrid() == nil {
 		ctx = access.With(ctx, nil) // a handler has the member's rights
 	}
 	return v.s.NextID(ctx)

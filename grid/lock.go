@@ -149,7 +149,7 @@ func (tx *Tx) Holds(name, id string) error {
 	if errors.Is(err, ErrNotFound) || errors.Is(err, ErrNoSpace) {
 		return locks.Lost(name)
 	}
-	if err != nil || tx.local() || tx.g.router.State().Level < space.LevelStructures {
+	if err != nil || tx.source.asGrid() == nil || tx.source.level() < space.LevelStructures {
 		return err
 	}
 	// Each renewal gives the ticket a new version. Validate its content instead, so that a

@@ -1,12 +1,10 @@
 package grid
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
@@ -152,16 +150,11 @@ func (h *hostedHandler) runDetached(ctx context.Context, call *cluster.Invocatio
 	defer abandon(context.Canceled)
 	done := make(chan []byte, 1)
 	go func() {
-		v := &partView{snapshot: snapshot, abandon: abandon}
-		tx := &Tx{ctx: ctx, call: call, view: v}
-		value, err := h.run(tx, abandon)
-		switch {
-		case v.refused != nil || tx.broken != nil:
-			abandon(cmp.Or(v.refused, tx.broken))
-		case slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.written || x.acks() }):
-			abandon(&space.Error{
-				Code: space.CodeInvalid, Detail: h.task.String() + " writes in a scatter that only reads", Hint: "nothing was written; declare the scatter with Writes: true",
-			})
+		s := newScatterSource(ctx, call, snapshot)
+		value, err := h.run(&s.tx, abandon)
+		switch failure := s.commit(true); {
+		case failure != nil:
+			abandon(failure)
 		case err != nil:
 			abandon(refusalOf(err))
 		default:

@@ -1,47 +1,89 @@
 package grid
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // scatterLook is the number of entries between two checks of a part's context.
 const scatterLook = 512
 
-// partView is the leaderView of a part of a read-only scatter. A snapshot cannot change, so there is no
+// scatterSource is the source of a part of a read-only scatter. A snapshot cannot change, so there is no
 // read set to validate, and no limit on its size.
+type scatterSource struct {
+	tx   Tx
+	run  handlerRun
+	view partView
+}
+
+func newScatterSource(ctx context.Context, call *cluster.Invocation, snapshot *scatter.Snapshot) *scatterSource {
+	s := &scatterSource{view: partView{snapshot: snapshot}}
+	s.tx = Tx{ctx: ctx, source: s}
+	s.run.attach(&s.tx, call)
+	return s
+}
+
+func (s *scatterSource) fetch(x *txEntry, _ bool) error { return s.tx.fetchFrom(&s.view, x) }
+
+func (s *scatterSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	return s.view.query(s.tx.ctx, def, q.template, q.condition, one)
+}
+
+// commit applies nothing. It fails if a read has failed, or if there are writes.
+func (s *scatterSource) commit(writes bool) error {
+	if err := cmp.Or(s.view.refused, s.tx.broken); err != nil || !writes || !s.tx.wrote() {
+		return err
+	}
+	return &space.Error{
+		Code: space.CodeInvalid, Detail: s.run.scope.Task.String() + " writes in a scatter that only reads", Hint: "nothing was written; declare the scatter with Writes: true",
+	}
+}
+
+func (s *scatterSource) definition(name string) (*space.Definition, error) {
+	return definitionIn(&s.view, name)
+}
+
+func (s *scatterSource) level() space.Level { return space.LevelFirst }
+
+func (s *scatterSource) checkKey(def *space.Definition, key []byte) error {
+	return s.run.checkPartition(def, key, s.view.Partitions())
+}
+
+func (s *scatterSource) checkLimits() error { return nil }
+
+func (s *scatterSource) forPort() bool { return false }
+
+func (s *scatterSource) keptLease(*txEntry) time.Duration { return Forever }
+
+func (s *scatterSource) storedElements(*txEntry) (txqueue.Elements, error) {
+	return txqueue.Elements{}, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
+}
+
+func (s *scatterSource) jobs() (jobSource, error) { return nil, errNoJobs }
+
+func (s *scatterSource) checkMessage(*pubsub.Message) error { return errScatterPublishes }
+
+func (s *scatterSource) asGrid() *gridSource { return nil }
+
+// partView is the snapshot of a partition as a cluster.View.
 type partView struct {
 	snapshot *scatter.Snapshot
-	abandon  func(error)
 	// refused is why a read has failed. The part then fails even if its handler goes on, because its
 	// result would lack entries.
 	refused error
 }
 
-func (tx *Tx) readsSnapshot() bool {
-	_, ok := tx.view.(*partView)
-	return ok
-}
-
-// foreignToPart is the error for a key outside the partition of a part.
-func (tx *Tx) foreignToPart(spaceName string, key []byte) error {
-	return &crossPartitionError{fmt.Sprintf(
-		"grid: key %.128q of space %q lies outside partition %d, which this part of %s runs in (skip the key: another part has it)",
-		key, spaceName, tx.call.Partition, tx.scope.Task)}
-}
-
 func (v *partView) Partitions() int { return v.snapshot.Partitions() }
 
 func (v *partView) Definition(name string) *space.Definition { return v.snapshot.Definition(name) }
-
-func (v *partView) Now() space.Time { return v.snapshot.Now() }
-
-func (v *partView) Room() []space.Op { return nil }
-
-func (v *partView) Abandon(err error) { v.abandon(err) }
 
 func (v *partView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 	e, code := v.snapshot.Get(id, key)
@@ -49,11 +91,6 @@ func (v *partView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 		v.refuse(code, fmt.Sprintf("key %.128q", key))
 	}
 	return e, code
-}
-
-// Search is not used: Tx.query calls query, which records no read set.
-func (v *partView) Search(space.ID, []byte, []byte, int) ([]space.Entry, space.Seq, error) {
-	panic("grid: a part of a scatter searches through its transaction")
 }
 
 // query returns the matches in the snapshot, or only the first if one is set.

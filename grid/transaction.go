@@ -3,20 +3,16 @@ package grid
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/internal/handle"
-	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // Limits of one transaction. They bound what a partition must lock and store for it.
@@ -27,11 +23,6 @@ const (
 
 	// fewKeys is the number of entries up to which a linear search beats a map.
 	fewKeys = 8
-
-	// transactionWait and transactionWaitMax are the initial and the maximum backoff before a
-	// conflicting transaction is retried.
-	transactionWait    = time.Millisecond
-	transactionWaitMax = 100 * time.Millisecond
 )
 
 // TransactionRef identifies a transaction whose outcome is unknown.
@@ -57,36 +48,11 @@ var (
 // returns. The entries that it returns are copies. Do not modify a value that you have passed to it
 // until the transaction has ended.
 type Tx struct {
-	ctx context.Context // a Tx does not outlive it
-	g   *Grid           // set in Transact
-	// call and scope are set in a handler, and view unless it may use any partition. scope is the context
-	// that the handler receives.
-	call  *cluster.Invocation
-	view  leaderView
-	scope hosting.Run
-	// member is the handle of the member that runs a handler.
-	member *Grid
-	// partial names the spaces of AllowPartialQuery.
-	partial []string
-	// memoryOnly names those of AllowMemoryOnlyQuery.
-	memoryOnly []string
-	// queue is the per-key queue state of Transact.
-	queue txqueue.State
-	// writer means that a run had writes to commit, and validated that this one came as far as the validation of its reads.
-	writer, validated bool
-	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.
-	retried, readView bool
-	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
-	unversioned bool
-	// port is set in a port's transaction, and prefetched once its likely keys have been read.
-	port       *hosting.PortTxn
-	prefetched txPrefetch
-	// steps has the writes of a transaction that runs in steps, and parent is that transaction in each step.
-	steps  *txqueue.MergedCommit
-	parent *Tx
-	// snapshot is set if the run reads from one, and searchedSnapshot if it has searched there.
-	snapshot         *handle.GridSnapshot
-	searchedSnapshot bool
+	ctx     context.Context // a Tx does not outlive it
+	source  txSource
+	handler *handlerRun // nil unless a handler runs in the transaction
+	// partial names the spaces of AllowPartialQuery, and memoryOnly those of AllowMemoryOnlyQuery.
+	partial, memoryOnly []string
 
 	seen    map[txnKey]*txEntry // filled once there are many
 	order   []*txEntry          // in order of first access
@@ -195,90 +161,11 @@ type txQuery struct {
 // Across groups it uses two-phase commit, which takes two more raft rounds: it is prepared in the other
 // partitions, committed in the partition of its first write, and finished in the others.
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
-	if g.closed.Load() {
-		return ErrClosed
-	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, cluster.DefaultTimeout)
-		defer cancel()
-	}
 	options := hosting.OptionsOf(ctx)
 	if options.Txn != nil && options.Txn.Steps > 0 {
-		f = inSteps(f)
+		return g.transact(ctx, options, func(s *gridSource) error { return s.runSteps(f) })
 	}
-	var before error // why the previous attempt failed
-	for wait, state, writer, run := transactionWait, g.keyQueues.Begin(ctx, g.router), false, (*Tx).run; ; {
-		tx := &Tx{g: g, ctx: ctx, queue: state, writer: writer, retried: before != nil, unversioned: options.Unversioned, port: options.Txn}
-		err := run(tx, f)
-		switch {
-		case err == nil:
-			tx.publishCommitted()
-			return nil
-		case isRetryable(err):
-			before = err
-		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):
-			// The timeout hit in the middle of a retry.
-			return fmt.Errorf("grid: the transaction met others until its time was up: %w", errors.Join(before, err))
-		default:
-			return err
-		}
-		var queued bool
-		state, queued = tx.queue.Retry()
-		writer, run = tx.writer, (*Tx).run
-		if tx.prefersSnapshot() {
-			run = (*Tx).runOnSnapshot
-		}
-		if !queued {
-			backoff.Pause(ctx, wait)
-			wait = min(2*wait, transactionWaitMax)
-		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("grid: the transaction met others until its time was up: %w", err)
-		}
-	}
-}
-
-// run runs f once and commits.
-func (tx *Tx) run(f func(tx *Tx) error) error {
-	defer tx.queue.EndTurn()
-	err := tx.callValidated(f)
-	tx.writer = tx.writer || err == nil && tx.wrote()
-	switch {
-	case tx.conflict != nil:
-		return &retryableError{tx.conflict}
-	case err != nil:
-		return tx.validatedError(err)
-	}
-	if err = tx.markRetryable(tx.commit(true)); refusedWrite(err) {
-		if unsure := tx.validateReads(); isRetryable(unsure) {
-			return unsure
-		}
-	}
-	return err
-}
-
-// retryableError marks an error that another attempt may avoid.
-type retryableError struct{ error }
-
-func (e *retryableError) Unwrap() error { return e.error }
-
-// isRetryable reports whether a transaction should be retried.
-func isRetryable(err error) bool {
-	_, met := errors.AsType[*retryableError](err)
-	return met
-}
-
-// markRetryable wraps a commit error in a retryableError if it is caused by contention or is
-// transient.
-func (tx *Tx) markRetryable(err error) error {
-	if txqueue.IsContention(err) && !rpc.IsNoRoom(err) && (tx.port == nil || !txqueue.OutOfMemory(err)) { // a port's client is told, as for a plain write
-		return &retryableError{err}
-	}
-	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrClosed) && tx.ctx.Err() == nil {
-		return &retryableError{err}
-	}
-	return err
+	return g.transact(ctx, options, func(s *gridSource) error { return f(&s.tx) })
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every
@@ -300,16 +187,16 @@ func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
 
 // read is Read without the copy. Unless versioned is set, the caller uses only the content.
 func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) {
-	versioned = versioned && !tx.unversioned
 	x, err := tx.touch(spaceName, key)
 	if err == nil && !x.looked && !x.written {
-		err = tx.fetch(x, versioned)
+		err = tx.source.fetch(x, versioned)
+	}
+	if err == nil && versioned && x.speculative && !x.written {
+		err = tx.source.asGrid().requireVersion() // no other source has speculative entries
 	}
 	switch {
 	case err != nil:
 		return Entry{}, err
-	case versioned && x.speculative && !x.written:
-		return Entry{}, tx.queueError(tx.queue.RetryOnCommitted())
 	case !x.present:
 		return Entry{}, ErrNotFound
 	}
@@ -322,7 +209,7 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry of a structure is written without its elements", Hint: "write the elements instead"}
 	}
 	if e.Kind == Fields && tx.broken == nil {
-		def, err := tx.definition(spaceName)
+		def, err := tx.source.definition(spaceName)
 		if err == nil {
 			e.Value, err = declared.Value(def, e.Key, e.Kind, e.Value)
 		}
@@ -338,14 +225,14 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 		return err
 	}
 	written := Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
-	if tx.port != nil && e.Lease == hosting.KeepLease {
+	if e.Lease == hosting.KeepLease && tx.source.forPort() {
 		x.lease, x.keepsLease = tx.leaseKept(x)
 		written.Deadline = x.entry.Deadline
 	} else {
 		x.lease, x.keepsLease = e.Lease, false
 	}
 	tx.put(x, written)
-	return tx.checkLimits()
+	return tx.source.checkLimits()
 }
 
 // put buffers e as the transaction's write.
@@ -383,7 +270,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	if err == nil && !x.looked {
 		// Fetch even if the transaction has written the entry: the commit must know whether there is a
 		// stored one to remove.
-		err = tx.fetch(x, false)
+		err = tx.source.fetch(x, false)
 	}
 	switch {
 	case err != nil:
@@ -400,37 +287,20 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	return taken, nil
 }
 
-// definition returns the definition of a space, which must not be modified.
-func (tx *Tx) definition(name string) (*space.Definition, error) {
-	if !tx.local() {
-		tx.g.keepCurrent()
-		def, err := tx.g.Describe(tx.ctx, name)
-		return &def, err
-	}
-	if def := tx.view.Definition(name); def != nil {
-		return def, nil
-	}
-	return nil, noSpace(name)
-}
-
 // touch returns the transaction's view of an entry, whether or not it was read.
 func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	if tx.broken != nil {
 		return nil, tx.broken
 	}
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return nil, err
 	}
 	if def.Mode == space.Eventual {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
-	if tx.local() {
-		if def.PartitionOf(key, tx.view.Partitions()) != tx.call.Partition {
-			return nil, tx.foreignKey(def, key)
-		}
-	} else if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
+	if err := tx.source.checkKey(def, key); err != nil {
+		return nil, err
 	}
 	return tx.entry(txnKey{def.ID, string(key)})
 }
@@ -450,7 +320,7 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 	}
 	tx.order = append(tx.order, x)
 	tx.bytes += len(k.key)
-	return x, tx.checkLimits()
+	return x, tx.source.checkLimits()
 }
 
 // lookup returns the view of an entry, or nil if it has not been accessed.
@@ -472,77 +342,23 @@ func (tx *Tx) lookup(k txnKey) *txEntry {
 	return tx.seen[k]
 }
 
-// checkLimits checks the size of the transaction. A handler has the limits of one command.
-func (tx *Tx) checkLimits() error {
-	if tx.local() {
-		if len(tx.order) <= space.MaxOps && tx.bytes <= space.MaxCommandBytes || tx.readsSnapshot() {
-			return nil
-		}
-		tx.broken = &space.Error{
-			Code: space.CodeTooLarge, Detail: fmt.Sprintf("a handler uses more than %d keys or %d bytes", space.MaxOps, space.MaxCommandBytes), Hint: "split the request",
-		}
-		return tx.broken
-	}
-	maxKeys, maxBytes := MaxTransactionKeys, MaxTransactionBytes
-	if tx.port != nil {
-		maxKeys, maxBytes = hosting.MaxPortTxnKeys, hosting.MaxPortTxnBytes
-	}
-	if len(tx.order) > maxKeys {
-		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", maxKeys), Hint: "split it"}
-	}
-	if tx.bytes > maxBytes {
-		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction of more than %d bytes", maxBytes), Hint: "split it"}
-	}
-	return nil
-}
-
-// fetch reads what is stored under a key.
-func (tx *Tx) fetch(x *txEntry, versioned bool) error {
-	if tx.local() {
-		return tx.fetchLocal(x)
-	}
-	if tx.parent != nil {
-		return tx.fetchFromParent(x)
-	}
-	if tx.snapshot != nil {
-		return tx.failed(tx.fetchFromSnapshot(x))
-	}
-	return tx.failed(tx.fetchRemote(x, versioned))
-}
-
 // failed returns the error of a read. If the grid and not the entry has caused it, the run of a handler is
 // discarded, whatever that makes of the error.
 func (tx *Tx) failed(err error) error {
-	if tx.call != nil && (tx.conflict != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, ErrLineFull)) {
-		tx.broken = err
+	if tx.conflict != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, ErrLineFull) {
+		tx.discardHandlerRun(err)
 	}
 	return err
+}
+
+// discardHandlerRun discards the run of a handler, if there is one, whatever that returns.
+func (tx *Tx) discardHandlerRun(reason error) {
+	if tx.handler != nil {
+		tx.broken = reason
+	}
 }
 
 // wrote reports whether the transaction has anything to commit.
 func (tx *Tx) wrote() bool {
 	return slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.written || x.acks() })
-}
-
-// fetchRemote is fetch in Transact.
-func (tx *Tx) fetchRemote(x *txEntry, versioned bool) error {
-	if err := tx.prefetch(); err != nil {
-		return err
-	}
-	if known, err := tx.fetchQueued(x, versioned); known || err != nil {
-		return err
-	}
-	found, err := tx.readSettled(x)
-	switch {
-	case errors.Is(err, ErrLocked):
-		tx.conflict = err
-		return err
-	case err != nil:
-		return err
-	case found.Code != space.OK && found.Code != space.CodeNotFound:
-		return found.Code.Err()
-	}
-	x.found(&found.Entry, found.Code == space.OK)
-	tx.queue.Cache(x.key.inQueue(), &found.Entry, found.Code == space.OK)
-	return nil
 }

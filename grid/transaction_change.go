@@ -20,7 +20,7 @@ func (tx *Tx) Change(spaceName string, key []byte, parts ...ChangePart) (Entry, 
 
 // change implements Change. field converts the key to the value of the key field.
 func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error), parts []ChangePart) (Entry, error) {
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -61,19 +61,15 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		x.lease, x.keepsLease = tx.leaseKept(x)
 	}
 	tx.put(x, Entry{Key: e.Key, Value: e.Value, Kind: e.Kind, Deadline: e.Deadline})
-	return x.entry, tx.checkLimits()
+	return x.entry, tx.source.checkLimits()
 }
 
 // leaseKept returns the values of x.lease and x.keepsLease that leave the lease of a present entry as it is.
 func (tx *Tx) leaseKept(x *txEntry) (lease time.Duration, keeps bool) {
-	switch {
-	case x.written:
+	if x.written {
 		return x.lease, x.keepsLease
-	case tx.local() && x.entry.Deadline != space.Never:
-		// Apply ignores this lease, but later calls in the same batch see it.
-		return max(x.entry.Deadline.Sub(tx.view.Now()), 1), true
 	}
-	return Forever, true
+	return tx.source.keptLease(x), true
 }
 
 // Ack acknowledges a claim as part of the transaction: its entry is removed if and only if the

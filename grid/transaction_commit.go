@@ -10,22 +10,16 @@ import (
 )
 
 // commit validates the read set and, if writes is set, applies the buffered writes.
-func (tx *Tx) commit(writes bool) error {
-	switch changes := writes && tx.wrote(); {
-	case tx.snapshot != nil && !changes:
-		return nil
-	case tx.searchedSnapshot:
-		return ErrConflict
-	}
-	tx.validated = true
-	parts, home := tx.parts(writes)
+func (s *gridSource) commit(writes bool) error {
+	s.validated = true
+	parts, home := s.parts(writes)
 	// Even a single read is validated: the entry may be in the last partition to finish another
 	// transaction, whose writes are already visible elsewhere.
 	if len(parts) == 0 {
 		return nil
 	}
-	if writes && len(parts) > 1 && slices.ContainsFunc(tx.order, (*txEntry).acks) {
-		if err := tx.g.needLevel(tx.ctx, space.LevelExact, "an ack in a transaction over several partitions"); err != nil {
+	if writes && len(parts) > 1 && slices.ContainsFunc(s.tx.order, (*txEntry).acks) {
+		if err := s.g.needLevel(s.tx.ctx, space.LevelExact, "an ack in a transaction over several partitions"); err != nil {
 			return err
 		}
 	}
@@ -37,17 +31,17 @@ func (tx *Tx) commit(writes bool) error {
 	for _, p := range slices.Sorted(maps.Keys(parts)) {
 		list = append(list, parts[p])
 	}
-	return tx.send(list, writes)
+	return s.send(list, writes)
 }
 
 // parts returns the operations of the commit by partition, and the partition of
 // the first write, -1 if there is none.
-func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, home int) {
-	if writes && tx.steps != nil {
-		return tx.partsOfSteps()
+func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, home int) {
+	if writes && s.steps != nil {
+		return s.partsOfSteps()
 	}
 	parts, home = map[space.PartitionID]*cluster.TxnPart{}, -1
-	label := hosting.OptionsOf(tx.ctx).Labeler
+	label := hosting.OptionsOf(s.tx.ctx).Labeler
 	add := func(p space.PartitionID, op space.Op) {
 		if label != nil && opWrites(op) {
 			op.Label = label(op.Space, op.Key)
@@ -59,13 +53,13 @@ func (tx *Tx) parts(writes bool) (parts map[space.PartitionID]*cluster.TxnPart, 
 		}
 		part.Ops = append(part.Ops, op)
 	}
-	for i := range tx.queries {
-		add(tx.queries[i].partition, tx.queries[i].check())
+	for i := range s.tx.queries {
+		add(s.tx.queries[i].partition, s.tx.queries[i].check())
 	}
 	var ops []space.Op
-	placed := tx.sendsPlaces()
-	for _, x := range tx.order {
-		p := tx.g.partitionOf(x.key.space, x.entry.Key)
+	placed := s.tx.sendsPlaces()
+	for _, x := range s.tx.order {
+		p := s.g.partitionOf(x.key.space, x.entry.Key)
 		ops = x.appendWrite(x.appendCheck(ops[:0], writes), writes)
 		x.setPlace(ops, placed)
 		for _, op := range ops {

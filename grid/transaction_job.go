@@ -13,6 +13,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
 
+// jobFeature names Cancel and Reschedule in errors.
+const jobFeature = "moving or cancelling a job in a transaction"
+
+var errNoJobs = &space.Error{Code: space.CodeInvalid, Detail: jobFeature + " needs a method or Transact", Hint: "the job is unchanged"}
+
 // txJob is what a transaction knows of an entry as a job. Reads do not find a delayed entry, so its txEntry is absent,
 // and this type holds the rest.
 type txJob struct {
@@ -27,10 +32,12 @@ type txJob struct {
 	cancelled bool
 }
 
-// jobFinder is a leaderView that reaches hidden entries.
-type jobFinder interface {
-	Level() space.Level
-	FindJob(id space.ID, key []byte) (rpc.FoundJob, error)
+// jobSource is a source that reaches hidden entries.
+type jobSource interface {
+	// findHidden asks the leader for an entry that a read has not found.
+	findHidden(x *txEntry) (rpc.FoundJob, error)
+	// wall returns the time by which jobs are due.
+	wall() time.Time
 }
 
 // Cancel removes a job as part of the transaction, whether it is ready or delayed: snoozed, rescheduled, or waiting for
@@ -40,7 +47,7 @@ type jobFinder interface {
 // may continue. The commit validates that there is no job, but not that it is still running. Cancel needs
 // [space.LevelJobs].
 func (tx *Tx) Cancel(spaceName string, key []byte) error {
-	x, err := tx.findJob(spaceName, key)
+	x, _, err := tx.findJob(spaceName, key)
 	if err != nil {
 		return err
 	}
@@ -101,7 +108,7 @@ func (v TxSpace[T]) jobKey(key any) ([]byte, error) {
 
 // reschedule implements Reschedule. The job is an ordinary entry of the transaction while change runs.
 func (tx *Tx) reschedule(spaceName string, key []byte, at time.Time, change func() error) error {
-	x, err := tx.findJob(spaceName, key)
+	x, jobs, err := tx.findJob(spaceName, key)
 	if err != nil {
 		return err
 	}
@@ -109,7 +116,7 @@ func (tx *Tx) reschedule(spaceName string, key []byte, at time.Time, change func
 	if job.waiting != nil {
 		x.entry, x.present = *job.waiting, true
 	}
-	delay := at.Sub(tx.wall())
+	delay := at.Sub(jobs.wall())
 	var value []byte
 	if err = change(); err == nil {
 		value, err = markDue(&x.entry, at, delay)
@@ -124,15 +131,7 @@ func (tx *Tx) reschedule(spaceName string, key []byte, at time.Time, change func
 		x.entry, x.present = Entry{Key: e.Key}, false
 		x.job.waiting, x.job.delay = &e, min(delay, space.MaxClaimLease)
 	}
-	return tx.checkLimits()
-}
-
-// wall returns the time by which jobs are due.
-func (tx *Tx) wall() time.Time {
-	if tx.local() {
-		return tx.member.Wall()
-	}
-	return tx.g.Wall()
+	return tx.source.checkLimits()
 }
 
 // markDue returns the value of a job that is due at a time, which is delay from now.
@@ -152,55 +151,35 @@ func markDue(e *Entry, at time.Time, delay time.Duration) ([]byte, error) {
 	return msgp.UnsetField(nil, e.Value, jobstate.DueField)
 }
 
-// findJob returns the transaction's view of a job that is ready or delayed.
-func (tx *Tx) findJob(spaceName string, key []byte) (*txEntry, error) {
-	x, err := tx.touch(spaceName, key)
+// findJob returns the transaction's view of a job that is ready or delayed, and the source of jobs.
+func (tx *Tx) findJob(spaceName string, key []byte) (x *txEntry, jobs jobSource, err error) {
+	x, err = tx.touch(spaceName, key)
 	if err == nil {
-		err = tx.checkJobs()
+		jobs, err = tx.source.jobs()
 	}
 	if err == nil && x.job == nil {
-		err = tx.fetchJob(x)
+		err = tx.fetchJob(jobs, x)
 	}
 	switch {
 	case errors.Is(err, ErrClaimed):
-		return nil, &space.Error{
+		return nil, nil, &space.Error{
 			Code: space.CodeClaimed, Detail: fmt.Sprintf("job %q of queue %q is running", key, spaceName), Hint: "it is unchanged; try again when the attempt has ended",
 		}
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case !x.present && x.job.waiting == nil:
-		return nil, &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("queue %q has no job %q", spaceName, key)}
+		return nil, nil, &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("queue %q has no job %q", spaceName, key)}
 	case x.entry.Kind.IsStructure():
-		return nil, ErrWrongKind
+		return nil, nil, ErrWrongKind
 	}
-	return x, nil
-}
-
-// checkJobs returns an error if this run cannot move or cancel jobs.
-func (tx *Tx) checkJobs() error {
-	const what = "moving or cancelling a job in a transaction"
-	switch v, finds := tx.view.(jobFinder); {
-	case tx.snapshot != nil: // it has no delays, and the transaction is a writer after all
-		tx.writer = true
-		return tx.failed(tx.markConflict())
-	case !tx.local():
-		return tx.failed(tx.g.needLevel(tx.ctx, space.LevelJobs, what))
-	case !finds || tx.member == nil:
-		return &space.Error{Code: space.CodeInvalid, Detail: what + " needs a method or Transact", Hint: "the job is unchanged"}
-	case v.Level() < space.LevelJobs:
-		return &space.Error{
-			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", what, space.LevelJobs),
-			Hint: "the job is unchanged; upgrade all members, then run spacegrid upgrade finish",
-		}
-	}
-	return nil
+	return x, jobs, nil
 }
 
 // fetchJob reads an entry, looks for a hidden one if there is none, and sets x.job.
-func (tx *Tx) fetchJob(x *txEntry) error {
+func (tx *Tx) fetchJob(jobs jobSource, x *txEntry) error {
 	looked := x.looked
 	if !looked {
-		if err := tx.fetch(x, false); err != nil {
+		if err := tx.source.fetch(x, false); err != nil {
 			return err
 		}
 	}
@@ -208,7 +187,7 @@ func (tx *Tx) fetchJob(x *txEntry) error {
 		x.job = &txJob{}
 		return nil
 	}
-	found, err := tx.findHidden(x)
+	found, err := jobs.findHidden(x)
 	switch {
 	case err != nil:
 		return err
@@ -224,22 +203,43 @@ func (tx *Tx) fetchJob(x *txEntry) error {
 	return nil
 }
 
-// findHidden asks the leader for an entry that a read has not found.
-func (tx *Tx) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
-	if v, local := tx.view.(jobFinder); local {
-		found, tx.broken = v.FindJob(x.key.space, x.entry.Key)
-		return found, tx.broken
+func (s *partitionSource) jobs() (jobSource, error) {
+	switch {
+	case s.member == nil:
+		return nil, errNoJobs
+	case s.level() < space.LevelJobs:
+		return nil, &space.Error{
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", jobFeature, space.LevelJobs),
+			Hint: "the job is unchanged; upgrade all members, then run spacegrid upgrade finish",
+		}
 	}
-	call := &cluster.Call{Partition: tx.g.partitionOf(x.key.space, x.entry.Key)}
+	return s, nil
+}
+
+func (s *partitionSource) wall() time.Time { return s.member.Wall() }
+
+func (s *partitionSource) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
+	found, s.tx.broken = s.view.FindJob(x.key.space, x.entry.Key)
+	return found, s.tx.broken
+}
+
+func (s *gridSource) jobs() (jobSource, error) {
+	return s, s.tx.failed(s.g.needLevel(s.tx.ctx, space.LevelJobs, jobFeature))
+}
+
+func (s *gridSource) wall() time.Time { return s.g.Wall() }
+
+func (s *gridSource) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
+	call := &cluster.Call{Partition: s.g.partitionOf(x.key.space, x.entry.Key)}
 	for state := range space.JobDelayed + 1 {
 		call.Ops = append(call.Ops, space.Op{Code: space.OpReadJobs, Space: x.key.space, Key: x.entry.Key, Target: uint64(state)})
 	}
-	if tx.g.router.Do(tx.ctx, []*cluster.Call{call}); call.Err == nil {
+	if s.g.router.Do(s.tx.ctx, []*cluster.Call{call}); call.Err == nil {
 		call.Err = call.Reply.Err()
 	}
 	switch {
 	case errors.Is(call.Err, ErrLocked):
-		tx.conflict = call.Err
+		s.tx.conflict = call.Err
 	case errors.Is(call.Err, ErrIndeterminate): // a read has no effect
 		call.Err = fmt.Errorf("%w: look for job %q: %s", ErrUnavailable, x.entry.Key, call.Err.Error())
 	}
@@ -248,7 +248,7 @@ func (tx *Tx) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
 			found = rpc.FoundJob{Entry: r.Entries[0], State: space.JobState(state), Exists: true}
 		}
 	}
-	return found, tx.failed(call.Err)
+	return found, s.tx.failed(call.Err)
 }
 
 // appendJobWrite is appendWrite for an entry that the transaction has used as a job, and written.

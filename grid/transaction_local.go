@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
 // A handler's transaction is local: it reads one partition's memory, usually on the leader, and the member
@@ -28,6 +32,13 @@ type leaderView interface {
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
 	Abandon(err error)
+
+	Level() space.Level
+	// Elements returns the structure under a key as it is now, or nil.
+	Elements(id space.ID, key []byte) *structure.Structure
+	FindJob(id space.ID, key []byte) (rpc.FoundJob, error)
+	Bus() *pubsub.Bus
+	PublishOnCommit(messages []*pubsub.Message) space.Op
 }
 
 // localTxBuffer is pooled storage for the first entries of a handler's transaction.
@@ -38,10 +49,27 @@ type localTxBuffer struct {
 
 var localTxBuffers = sync.Pool{New: func() any { return new(localTxBuffer) }}
 
-// newLocal returns a handler's transaction and its buffer, which the caller must release.
-func newLocal(ctx context.Context, call *cluster.Invocation, v leaderView) (*Tx, *localTxBuffer) {
+// partitionSource is the source of a local transaction.
+type partitionSource struct {
+	tx     Tx
+	run    handlerRun
+	view   leaderView
+	member *Grid      // the handle of the member; nil in a port's transaction
+	ops    []space.Op // the command that commit has built
+}
+
+func newPartitionSource(ctx context.Context, call *cluster.Invocation, v leaderView, member *Grid) *partitionSource {
+	s := &partitionSource{view: v, member: member}
+	s.tx = Tx{ctx: ctx, source: s}
+	s.run.attach(&s.tx, call)
+	return s
+}
+
+// borrowBuffer gives a new transaction a buffer, which the caller must release.
+func borrowBuffer(tx *Tx) *localTxBuffer {
 	buf := localTxBuffers.Get().(*localTxBuffer)
-	return &Tx{ctx: ctx, call: call, view: v, spare: buf.entries[:], order: buf.order[:0]}, buf
+	tx.spare, tx.order = buf.entries[:], buf.order[:0]
+	return buf
 }
 
 // release detaches the buffer from a finished transaction and returns it to the pool. A handler
@@ -53,11 +81,51 @@ func (r *localTxBuffer) release(tx *Tx) {
 	localTxBuffers.Put(r)
 }
 
-func (tx *Tx) local() bool { return tx.view != nil }
+func (s *partitionSource) asGrid() *gridSource { return nil }
 
-// fetchLocal is fetch in a handler.
-func (tx *Tx) fetchLocal(x *txEntry) error {
-	e, code := tx.view.Get(x.key.space, x.entry.Key)
+func (s *partitionSource) forPort() bool { return s.member == nil }
+
+func (s *partitionSource) level() space.Level { return s.view.Level() }
+
+func (s *partitionSource) definition(name string) (*space.Definition, error) {
+	return definitionIn(s.view, name)
+}
+
+func definitionIn(v cluster.View, name string) (*space.Definition, error) {
+	if def := v.Definition(name); def != nil {
+		return def, nil
+	}
+	return nil, noSpace(name)
+}
+
+func (s *partitionSource) checkKey(def *space.Definition, key []byte) error {
+	return s.run.checkPartition(def, key, s.view.Partitions())
+}
+
+// checkLimits applies the limits of one command.
+func (s *partitionSource) checkLimits() error {
+	if len(s.tx.order) <= space.MaxOps && s.tx.bytes <= space.MaxCommandBytes {
+		return nil
+	}
+	s.tx.broken = &space.Error{
+		Code: space.CodeTooLarge, Detail: fmt.Sprintf("a handler uses more than %d keys or %d bytes", space.MaxOps, space.MaxCommandBytes), Hint: "split the request",
+	}
+	return s.tx.broken
+}
+
+func (s *partitionSource) keptLease(x *txEntry) time.Duration {
+	if x.entry.Deadline == space.Never {
+		return Forever
+	}
+	// Apply ignores this lease, but later calls in the same batch see it.
+	return max(x.entry.Deadline.Sub(s.view.Now()), 1)
+}
+
+func (s *partitionSource) fetch(x *txEntry, _ bool) error { return s.tx.fetchFrom(s.view, x) }
+
+// fetchFrom reads an entry from the view of a partition.
+func (tx *Tx) fetchFrom(v cluster.View, x *txEntry) error {
+	e, code := v.Get(x.key.space, x.entry.Key)
 	if code == space.CodeArchived {
 		tx.broken = fmt.Errorf("%w: an entry does not come back from the archive", ErrUnavailable)
 		return tx.broken
@@ -70,41 +138,52 @@ func (tx *Tx) fetchLocal(x *txEntry) error {
 	return nil
 }
 
-// searchLocal is search in a handler. In a space with a routing field it refuses a filter
-// whose matches may lie elsewhere.
-func (tx *Tx) searchLocal(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
-	q.partition = tx.call.Partition
-	if p, ok := handle.RoutedAmong(tx.view.Partitions(), def, q.template, q.condition); (def.Routing != "" || def.Together) && (!ok || p != q.partition) && !tx.scope.Scatter {
-		return nil, nil, tx.foreignSearch(def)
+// search searches the partition. In a space with a routing field it refuses a filter whose matches may lie elsewhere.
+func (s *partitionSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	s.tx.noteMemoryOnly(def)
+	q.partition = s.run.call.Partition
+	p, routed := handle.RoutedAmong(s.view.Partitions(), def, q.template, q.condition)
+	if (def.Routing != "" || def.Together) && (!routed || p != q.partition) && !s.run.scope.Scatter {
+		return nil, s.tx.failed(s.run.foreignSearch(def))
 	}
-	tx.warnOfPartialSearch(def)
-	found, seq, err := tx.view.Search(def.ID, q.template, q.condition, limit)
-	if _, refused := errors.AsType[*space.Error](err); err != nil && !refused {
-		tx.broken = err
+	s.warnOfPartialSearch(def)
+	stored, seq, err := s.view.Search(def.ID, q.template, q.condition, s.tx.wanted(def.ID, one, space.MaxOps))
+	if err != nil {
+		if _, refused := errors.AsType[*space.Error](err); !refused {
+			s.tx.broken = err
+		}
+		return nil, s.tx.failed(err)
 	}
 	q.seq = seq
-	return found, []txQuery{q}, err
+	return s.tx.matches(q, stored, []txQuery{q}, one)
+}
+
+// commit builds the command in s.ops, for the member to propose. If the run is discarded, it returns the reason, and the
+// command only checks the reads.
+func (s *partitionSource) commit(writes bool) error {
+	s.ops = s.command(writes && s.tx.broken == nil)
+	return s.tx.broken
 }
 
 // command returns the operations that commit a local transaction; without writes they only
 // check what it has read. All checks come first, because Apply reports the first operation that
 // fails: a write that is refused must not hide that the handler has to run again.
-func (tx *Tx) command(writes bool) []space.Op {
-	ops := slices.Grow(tx.view.Room(), len(tx.queries)+2*len(tx.order)+1)
-	for _, x := range tx.order {
+func (s *partitionSource) command(writes bool) []space.Op {
+	ops := slices.Grow(s.view.Room(), len(s.tx.queries)+2*len(s.tx.order)+1)
+	for _, x := range s.tx.order {
 		ops = x.appendCheck(ops, writes)
 	}
-	for i := range tx.queries {
-		ops = append(ops, tx.queries[i].check())
+	for i := range s.tx.queries {
+		ops = append(ops, s.tx.queries[i].check())
 	}
-	placed := tx.sendsPlaces()
-	for _, x := range tx.order {
+	placed := s.tx.sendsPlaces()
+	for _, x := range s.tx.order {
 		first := len(ops)
 		ops = x.appendWrite(ops, writes)
 		x.setPlace(ops[first:], placed)
 	}
 	if writes {
-		return tx.appendMessages(ops)
+		return s.appendMessages(ops)
 	}
 	return ops
 }

@@ -18,14 +18,23 @@ func (tx *Tx) AllowMemoryOnlyQuery(spaceName string) {
 	}
 }
 
-// noteMemoryOnly reports a search of a space whose rows are loaded on a miss.
-func (tx *Tx) noteMemoryOnly(def *space.Definition) {
-	switch task := cmp.Or(tx.scope.Task, hosting.TaskOf(tx.ctx)); {
-	case slices.Contains(tx.memoryOnly, def.Name):
-	case task != nil:
+// noteMemoryOnly reports a search of a space whose rows are loaded on a miss to the unit's function that runs the
+// transaction. It returns true if there is something to report, but no such function.
+func (tx *Tx) noteMemoryOnly(def *space.Definition) (unreported bool) {
+	if !def.Source.OnMiss || slices.Contains(tx.memoryOnly, def.Name) {
+		return false
+	}
+	task := cmp.Or(tx.handler.task(), hosting.TaskOf(tx.ctx))
+	if task != nil {
 		task.NotePartial(def.Name)
-	case tx.g != nil:
-		tx.g.handle.WarnMemoryOnly(def)
+	}
+	return task == nil
+}
+
+// warnOfMemoryOnly is noteMemoryOnly with the handle's log as a fallback.
+func (s *gridSource) warnOfMemoryOnly(def *space.Definition) {
+	if s.tx.noteMemoryOnly(def) {
+		s.g.handle.WarnMemoryOnly(def)
 	}
 }
 

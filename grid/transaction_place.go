@@ -25,13 +25,7 @@ func (tx *Tx) placeRemoval(x *txEntry) {
 }
 
 // sendsPlaces reports whether all members can read the places of writes.
-func (tx *Tx) sendsPlaces() bool {
-	if !tx.local() {
-		return tx.g.router.State().Level >= space.LevelOrdered
-	}
-	v, ok := tx.view.(interface{ Level() space.Level })
-	return ok && v.Level() >= space.LevelOrdered
-}
+func (tx *Tx) sendsPlaces() bool { return tx.source.level() >= space.LevelOrdered }
 
 // setPlace gives the entry's place to its writes among ops, if placed is set.
 func (x *txEntry) setPlace(ops []space.Op, placed bool) {

@@ -1,11 +1,6 @@
 package grid
 
 import (
-	"fmt"
-	"sync"
-
-	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -27,7 +22,7 @@ import (
 // In a space whose rows are loaded on a miss, Query finds only the entries in memory: see
 // [Tx.AllowMemoryOnlyQuery].
 func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +34,7 @@ func (tx *Tx) Query(spaceName string, f Filter) ([]Entry, error) {
 // ErrNotFound. It searches the same partitions as [Tx.Query], and works with any number of matches.
 // The commit validates that this entry is unchanged, or that there is still no match.
 func (tx *Tx) First(spaceName string, f Filter) (Entry, error) {
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -65,24 +60,20 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	if err != nil {
 		return nil, err
 	}
-	if v, ok := tx.view.(*partView); ok {
-		return v.query(tx.ctx, def, tmpl, condition, one)
-	}
-	if def.Source.OnMiss {
-		tx.noteMemoryOnly(def)
-	}
+	return tx.source.search(def, txQuery{space: def.ID, template: tmpl, condition: condition}, one)
+}
+
+// matches adds the stored matches of q to the read set, and merges them with the transaction's own writes. The commit
+// validates queries, unless one is set and a stored match is enough.
+func (tx *Tx) matches(q txQuery, stored []space.Entry, queries []txQuery, one bool) ([]Entry, error) {
 	passes := func(x *txEntry) bool {
-		return x.present && space.MatchesBoth(tmpl, condition, x.entry.Kind, x.entry.Value)
-	}
-	stored, queries, err := tx.search(def, txQuery{space: def.ID, template: tmpl, condition: condition}, tx.wanted(def.ID, one))
-	if err != nil {
-		return nil, tx.failed(err)
+		return x.present && space.MatchesBoth(q.template, q.condition, x.entry.Kind, x.entry.Value)
 	}
 	var found []Entry
 	matched := map[txnKey]bool{}
 	for i := range stored {
 		e := &stored[i]
-		k := txnKey{def.ID, string(e.Key)}
+		k := txnKey{q.space, string(e.Key)}
 		matched[k] = true
 		x, err := tx.note(k, e)
 		if err != nil {
@@ -95,12 +86,12 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 		}
 	}
 	tx.queries = append(tx.queries, queries...)
-	tx.bytes += len(queries) * (len(tmpl) + len(condition))
-	if err := tx.checkLimits(); err != nil {
+	tx.bytes += len(queries) * (len(q.template) + len(q.condition))
+	if err := tx.source.checkLimits(); err != nil {
 		return nil, err
 	}
 	for _, x := range tx.order {
-		if x.key.space == def.ID && !matched[x.key] && passes(x) {
+		if x.key.space == q.space && !matched[x.key] && passes(x) {
 			if !x.written {
 				// It matched when it was read, but the search did not find it.
 				return nil, tx.markConflict()
@@ -111,14 +102,11 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	return found, nil
 }
 
-// wanted returns the limit for a search: one more than the transaction may touch or, if one match
+// wanted returns the limit for a search: one more than the maxKeys that the transaction may touch or, if one match
 // is enough, one more than it has written in the space.
-func (tx *Tx) wanted(id space.ID, one bool) int {
-	switch {
-	case !one && tx.local():
-		return space.MaxOps + 1
-	case !one:
-		return MaxTransactionKeys + 1
+func (tx *Tx) wanted(id space.ID, one bool, maxKeys int) int {
+	if !one {
+		return maxKeys + 1
 	}
 	n := 1
 	for _, x := range tx.order {
@@ -149,82 +137,6 @@ func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
 // markConflict aborts the run because its read set is stale.
 func (tx *Tx) markConflict() error {
 	tx.conflict = ErrConflict
-	if tx.call != nil {
-		tx.broken = fmt.Errorf("%w: others change what the handler reads before it is done", ErrUnavailable)
-	}
+	tx.discardHandlerRun(errStaleRun)
 	return ErrConflict
-}
-
-// search collects up to limit stored matches from the partitions that can hold any. It also returns
-// the queries that the commit must validate if the caller relies on having all matches.
-func (tx *Tx) search(def *space.Definition, q txQuery, limit int) (entries []space.Entry, queries []txQuery, err error) {
-	if tx.local() {
-		return tx.searchLocal(def, q, limit)
-	}
-	if tx.snapshot != nil {
-		return tx.searchSnapshot(def, q, limit)
-	}
-	if err := tx.queue.AwaitTurn(tx.ctx, nil); err != nil {
-		return nil, nil, err
-	}
-	if err := tx.queue.AwaitCommitted(tx.ctx); err != nil {
-		return nil, nil, tx.queueError(err)
-	}
-	groups := tx.g.router.Groups()
-	if p, ok := tx.g.handle.Routed(def, q.template, q.condition); ok {
-		groups = [][]space.PartitionID{{p}}
-	}
-	type part struct {
-		entries []space.Entry
-		queries []txQuery
-		err     error
-	}
-	parts := make([]part, len(groups))
-	var wg sync.WaitGroup
-	for i, partitions := range groups {
-		if len(partitions) > 0 {
-			wg.Go(func() {
-				x := &parts[i]
-				x.entries, x.queries, x.err = tx.searchGroup(q, partitions, limit)
-			})
-		}
-	}
-	wg.Wait()
-	for i := range parts {
-		if parts[i].err != nil {
-			return nil, nil, parts[i].err
-		}
-		entries = append(entries, parts[i].entries...)
-		queries = append(queries, parts[i].queries...)
-	}
-	return entries, queries, nil
-}
-
-// searchGroup searches partitions of one group, page by page. The commit validates each partition
-// from the seq of its first page.
-func (tx *Tx) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
-	q := cluster.Match{
-		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, handle.QueryPage),
-		Whole: true, // fail now if entries may be archived, as the commit would
-	}
-	for len(q.Partitions) > 0 {
-		m, err := tx.g.router.Match(tx.ctx, cluster.Linearizable, q)
-		if err == nil {
-			err = m.Code.Err()
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		for i, seq := range m.Seqs {
-			what.partition, what.seq = q.Partitions[i], seq
-			if n := len(queries); n == 0 || queries[n-1].partition != what.partition {
-				queries = append(queries, what)
-			}
-		}
-		if entries = append(entries, m.Entries...); len(entries) >= limit {
-			return entries, queries, nil
-		}
-		q.Partitions, q.From = q.Partitions[m.Done:], m.Next
-	}
-	return entries, queries, nil
 }

@@ -39,17 +39,17 @@ func (k txnKey) inQueue() txqueue.Key { return txqueue.Key{Space: k.space, Key: 
 
 // fetchQueued waits for the transaction's turn if the entry has a queue, and reports whether the
 // batch's overlay supplied the entry. If versioned is set, it accepts only a committed entry.
-func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
+func (s *gridSource) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
 	need := txqueue.NeedContent
 	switch {
-	case tx.unversioned:
+	case s.unversioned:
 		need = txqueue.NeedDeadline
 	case versioned:
 		need = txqueue.NeedVersion
 	}
-	e, known, err := tx.queue.Read(tx.ctx, x.key.inQueue(), need)
+	e, known, err := s.queue.Read(s.tx.ctx, x.key.inQueue(), need)
 	if !known {
-		return false, tx.queueError(err)
+		return false, s.queueError(err)
 	}
 	x.found(&e.Entry, e.Present)
 	x.inherited, x.speculative = e.Elements, e.Speculative
@@ -59,19 +59,27 @@ func (tx *Tx) fetchQueued(x *txEntry, versioned bool) (known bool, err error) {
 	return true, nil
 }
 
+// requireVersion aborts a run that needs the version of an entry which it has read speculatively.
+func (s *gridSource) requireVersion() error {
+	if s.unversioned {
+		return nil
+	}
+	return s.queueError(s.queue.RetryOnCommitted())
+}
+
 // send commits the parts of a transaction: in a batch if one of its keys has a queue, otherwise on its own.
 // Without writes, the parts only validate its reads.
-func (tx *Tx) send(parts []*cluster.TxnPart, writes bool) error {
-	if err := checkOutsideCommit(tx.ctx, parts); err != nil {
+func (s *gridSource) send(parts []*cluster.TxnPart, writes bool) error {
+	if err := checkOutsideCommit(s.tx.ctx, parts); err != nil {
 		return err
 	}
-	return tx.queueError(tx.queue.Send(tx.ctx, queuedTx{tx}, parts, writes && tx.wrote()))
+	return s.queueError(s.queue.Send(s.tx.ctx, queuedTx{&s.tx}, parts, writes && s.tx.wrote()))
 }
 
 // queueError aborts a run that has read speculatively but needs committed data. It returns other errors as they are.
-func (tx *Tx) queueError(err error) error {
+func (s *gridSource) queueError(err error) error {
 	if errors.Is(err, txqueue.ErrNeedsCommitted) {
-		return tx.markConflict()
+		return s.tx.markConflict()
 	}
 	return err
 }

@@ -13,43 +13,71 @@ import (
 
 // prefersSnapshot reports whether the retry of a run that has lost should read from a snapshot. A single key
 // is cheaper to lock.
-func (tx *Tx) prefersSnapshot() bool {
-	return tx.validated && !tx.writer && (len(tx.order) > 1 || len(tx.queries) > 0)
+func (s *gridSource) prefersSnapshot() bool {
+	return s.validated && !s.writer && (len(s.tx.order) > 1 || len(s.tx.queries) > 0)
 }
 
 // runOnSnapshot is run with reads from a snapshot. Without one, as below level 9, it is an ordinary run.
-func (tx *Tx) runOnSnapshot(f func(tx *Tx) error) error {
-	if s, err := tx.g.handle.TakeSnapshot(tx.ctx); err == nil {
-		defer s.Release()
-		tx.snapshot = s
+func (s *gridSource) runOnSnapshot(f func(*gridSource) error) error {
+	if snapshot, err := s.g.handle.TakeSnapshot(s.tx.ctx); err == nil {
+		defer snapshot.Release()
+		s.tx.source = &snapshotSource{gridSource: s, snapshot: snapshot}
 	}
-	return tx.run(f)
+	return s.run(f)
 }
 
-// fetchFromSnapshot is fetch in such a run.
-func (tx *Tx) fetchFromSnapshot(x *txEntry) error {
-	e, found, err := tx.snapshot.Get(tx.ctx, x.key.space, x.entry.Key)
+// snapshotSource is the source of such a run.
+type snapshotSource struct {
+	*gridSource
+	snapshot *handle.GridSnapshot
+	// searched means that the run has searched the snapshot, which a commit cannot validate.
+	searched bool
+}
+
+func (s *snapshotSource) fetch(x *txEntry, _ bool) error {
+	e, found, err := s.snapshot.Get(s.tx.ctx, x.key.space, x.entry.Key)
 	if err == nil {
 		x.found(&e, found)
 	}
-	return tx.retryIfLost(err)
+	return s.tx.failed(s.retryIfLost(err))
 }
 
-// searchSnapshot is search in such a run. A commit cannot validate that search, so it gets no query.
-func (tx *Tx) searchSnapshot(def *space.Definition, q txQuery, limit int) ([]space.Entry, []txQuery, error) {
+func (s *snapshotSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	s.warnOfMemoryOnly(def)
 	if def.Archives() {
 		// A transaction refuses to search entries that may be archived, and its retry must agree.
-		tx.writer = true
-		return nil, nil, tx.markConflict()
+		return nil, s.retryOnLeaders()
 	}
-	tx.searchedSnapshot = true
-	found, err := tx.snapshot.Search(tx.ctx, def, q.template, q.condition, limit)
-	return found, nil, tx.retryIfLost(err)
+	s.searched = true
+	stored, err := s.snapshot.Search(s.tx.ctx, def, q.template, q.condition, s.tx.wanted(def.ID, one, MaxTransactionKeys))
+	if err != nil {
+		return nil, s.tx.failed(s.retryIfLost(err))
+	}
+	return s.tx.matches(q, stored, nil, one)
 }
 
-func (tx *Tx) retryIfLost(err error) error {
+func (s *snapshotSource) commit(writes bool) error {
+	switch {
+	case !writes || !s.tx.wrote():
+		return nil
+	case s.searched:
+		return ErrConflict
+	}
+	return s.gridSource.commit(writes)
+}
+
+// jobs ends the run: a snapshot has no delays, and the transaction is a writer after all.
+func (s *snapshotSource) jobs() (jobSource, error) { return nil, s.retryOnLeaders() }
+
+// retryOnLeaders aborts the run, and keeps later ones from using a snapshot.
+func (s *snapshotSource) retryOnLeaders() error {
+	s.writer = true
+	return s.tx.failed(s.tx.markConflict())
+}
+
+func (s *snapshotSource) retryIfLost(err error) error {
 	if errors.Is(err, handle.ErrSnapshotLost) {
-		tx.conflict, tx.validated = err, true
+		s.tx.conflict, s.validated = err, true
 	}
 	return err
 }

@@ -21,38 +21,43 @@ const (
 	maxStepBytes = MaxTransactionBytes / 2
 )
 
-// inSteps returns a transaction's function that calls f for each step.
-func inSteps(f func(tx *Tx) error) func(tx *Tx) error {
-	return func(tx *Tx) error {
-		tx.steps = txqueue.NewMergedCommit()
-		for n, writes := 0, 0; n < tx.port.Steps && len(tx.order)+writes < maxStepOps && tx.bytes < maxStepBytes; n++ {
-			tx.port.Step = n
-			step := &Tx{g: tx.g, ctx: tx.ctx, unversioned: true, queue: tx.queue.Nested(), port: tx.port, parent: tx}
-			err := f(step)
-			tx.noteContention(step)
-			switch {
-			case tx.conflict != nil:
-				return tx.conflict
-			case err != nil && n == 0:
-				return err
-			case err != nil:
-				return nil //nolint:nilerr // the steps before it commit
-			}
-			added, err := tx.addStep(n, step)
-			if err != nil {
-				return err
-			}
-			writes += added
-		}
-		return nil
-	}
+// stepSource is the source of a step.
+type stepSource struct {
+	gridSource
+	parent *gridSource
+	number int
+	added  int // the operations that its commit has added to the parent's
 }
 
-// fetchFromParent is fetch in a step.
-func (tx *Tx) fetchFromParent(x *txEntry) error {
-	from, err := tx.parent.entry(x.key)
+// runSteps is a transaction's function that calls f for each step.
+func (s *gridSource) runSteps(f func(tx *Tx) error) error {
+	s.steps = txqueue.NewMergedCommit()
+	for n, writes := 0, 0; n < s.port.Steps && len(s.tx.order)+writes < maxStepOps && s.tx.bytes < maxStepBytes; n++ {
+		s.port.Step = n
+		step := &stepSource{gridSource: gridSource{g: s.g, queue: s.queue.Nested(), port: s.port, unversioned: true}, parent: s, number: n}
+		step.tx = Tx{ctx: s.tx.ctx, source: step}
+		err := f(&step.tx)
+		s.noteContention(step)
+		switch {
+		case s.tx.conflict != nil:
+			return s.tx.conflict
+		case err != nil && n == 0:
+			return err
+		case err != nil:
+			return nil //nolint:nilerr // the steps before it commit
+		}
+		if err := step.commit(true); err != nil {
+			return err
+		}
+		writes += step.added
+	}
+	return nil
+}
+
+func (s *stepSource) fetch(x *txEntry, _ bool) error {
+	from, err := s.parent.tx.entry(x.key)
 	if err == nil && !from.looked && !from.written {
-		err = tx.parent.fetch(from, false)
+		err = s.parent.tx.source.fetch(from, false)
 	}
 	if err != nil {
 		return err
@@ -62,7 +67,7 @@ func (tx *Tx) fetchFromParent(x *txEntry) error {
 	case !from.written:
 		e.Version, x.inherited = from.version, from.inherited
 	case from.present && !from.keepsLease:
-		if e.Deadline, err = tx.queue.ExpectedDeadline(tx.ctx, x.key.space, &e, from.lease); err != nil {
+		if e.Deadline, err = s.queue.ExpectedDeadline(s.tx.ctx, x.key.space, &e, from.lease); err != nil {
 			return err
 		}
 		fallthrough
@@ -74,53 +79,56 @@ func (tx *Tx) fetchFromParent(x *txEntry) error {
 }
 
 // noteContention takes over what a step has learned for the retry, when it used the elements of a structure.
-func (tx *Tx) noteContention(step *Tx) {
-	tx.writer = tx.writer || step.writer
-	if step.conflict == nil {
+func (s *gridSource) noteContention(step *stepSource) {
+	s.writer = s.writer || step.writer
+	if step.tx.conflict == nil {
 		return
 	}
-	tx.conflict = step.conflict
-	tx.queue.CloseBatch() // it has cached the stale version
+	s.tx.conflict = step.tx.conflict
+	s.queue.CloseBatch() // it has cached the stale version
 	for k, written := range step.queue.Contended() {
-		if x := tx.lookup(txnKey{k.Space, k.Key}); x != nil {
+		if x := s.tx.lookup(txnKey{k.Space, k.Key}); x != nil {
 			x.written = x.written || written
-			tx.queue.LostAt(queuedTx{tx}, k)
+			s.queue.LostAt(queuedTx{&s.tx}, k)
 		}
 	}
 }
 
-// addStep adds the writes of a step to the commit and to the transaction's entries. It returns the number of operations.
-func (tx *Tx) addStep(number int, step *Tx) (added int, err error) {
-	for _, x := range step.order {
+// commit adds the writes of a step to its parent's commit and entries. The parent has the read set already.
+func (s *stepSource) commit(writes bool) error {
+	if !writes {
+		return nil
+	}
+	for _, x := range s.tx.order {
 		if !x.written {
 			continue
 		}
-		to, err := tx.entry(x.key)
+		to, err := s.parent.tx.entry(x.key)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if !x.keepsLease || !to.written {
 			to.lease, to.keepsLease = x.lease, x.keepsLease
 		}
 		to.entry, to.present, to.written, to.elements = x.entry, x.present, true, x.elements
 	}
-	parts, _ := step.parts(true)
+	parts, _ := s.parts(true)
 	list := make([]*cluster.TxnPart, 0, len(parts))
 	for _, p := range parts {
 		p.Ops = slices.DeleteFunc(p.Ops, func(o space.Op) bool { return !opWrites(o) }) // the parent has the checks
 		for i := range p.Ops {
-			tx.bytes += len(p.Ops[i].Value)
+			s.parent.tx.bytes += len(p.Ops[i].Value)
 		}
-		list, added = append(list, p), added+len(p.Ops)+1
+		list, s.added = append(list, p), s.added+len(p.Ops)+1
 	}
-	tx.steps.Add(number, list)
-	return added, nil
+	s.parent.steps.Add(s.number, list)
+	return nil
 }
 
 // partsOfSteps is parts for a transaction that has run in steps.
-func (tx *Tx) partsOfSteps() (parts map[space.PartitionID]*cluster.TxnPart, home int) {
-	parts, home = tx.parts(false)
-	for _, p := range tx.steps.Build() {
+func (s *gridSource) partsOfSteps() (parts map[space.PartitionID]*cluster.TxnPart, home int) {
+	parts, home = s.parts(false)
+	for _, p := range s.steps.Build() {
 		if checks := parts[p.Partition]; checks != nil {
 			p.Ops = append(checks.Ops, p.Ops...)
 		}

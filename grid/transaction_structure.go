@@ -40,7 +40,7 @@ type txElements struct {
 func (tx *Tx) Do(spaceName string, op space.Op) (space.Result, error) {
 	x, err := tx.touch(spaceName, op.Key)
 	if err == nil && !x.looked {
-		err = tx.fetch(x, false)
+		err = tx.source.fetch(x, false)
 	}
 	switch {
 	case err != nil:
@@ -68,31 +68,18 @@ func (tx *Tx) Do(spaceName string, op space.Op) (space.Result, error) {
 	if err != nil {
 		return space.Result{}, err
 	}
-	return structop.Outcome(kind, &r), tx.checkLimits()
+	return structop.Outcome(kind, &r), tx.source.checkLimits()
 }
 
 func (tx *Tx) checkStructures(spaceName string) error {
-	level := space.LevelFirst
-	if v, ok := tx.view.(structureView); ok {
-		level = v.Level()
-	} else if !tx.local() {
-		level = tx.g.router.State().Level
-	}
-	if level < space.LevelStructures {
+	if tx.source.level() < space.LevelStructures {
 		return errNoStructures
 	}
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return err
 	}
 	return def.CheckStructures()
-}
-
-// structureView is a leaderView that has structures.
-type structureView interface {
-	Level() space.Level
-	// Elements returns the structure under a key as it is now, or nil.
-	Elements(id space.ID, key []byte) *structure.Structure
 }
 
 // request runs a request on the transaction's view of an entry.
@@ -140,7 +127,6 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 		return x.elements, nil
 	}
 	d := &txElements{kind: kind, before: x.appendWrite(nil, true)}
-	v, inHandler := tx.view.(structureView)
 	switch {
 	case !x.present:
 	case x.entry.Kind == Fields:
@@ -148,28 +134,35 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 	case x.inherited != nil:
 		d.Elements = *x.inherited
 		d.Tried = slices.Clip(d.Tried)
-	case inHandler: // if it has changed since its entry was read, the commit fails and the handler runs again
-		d.Local = v.Elements(x.key.space, x.entry.Key)
-		x.torn = tx.tornAt(x, d.Local)
-	case tx.local():
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
 	default:
-		tx.writer = true // a snapshot has no elements for a retry
-		if tx.g.node != nil {
-			d.Local = tx.g.node.Elements(x.key.space, x.entry.Key, x.version)
+		stored, err := tx.source.storedElements(x)
+		if err != nil {
+			return nil, err
 		}
-		if d.Local == nil {
-			d.Base = x.version
-		}
+		d.Elements = stored
 	}
 	d.editor.Reset(d.Local)
 	return d, nil
 }
 
-// tornAt reports whether elements, which were just read from the view, may not belong to the entry that was read before.
-func (tx *Tx) tornAt(x *txEntry, elements *structure.Structure) bool {
-	e, _ := tx.view.Get(x.key.space, x.entry.Key)
-	return elements == nil || e.Version != x.version
+// storedElements uses the member's replica if that has the version which was read. Otherwise requests go to the leader.
+func (s *gridSource) storedElements(x *txEntry) (txqueue.Elements, error) {
+	s.writer = true // a snapshot has no elements for a retry
+	if s.g.node != nil {
+		if local := s.g.node.Elements(x.key.space, x.entry.Key, x.version); local != nil {
+			return txqueue.Elements{Local: local}, nil
+		}
+	}
+	return txqueue.Elements{Base: x.version}, nil
+}
+
+// storedElements returns the structure as it is now. If it has changed since its entry was read, the commit fails and
+// the handler runs again.
+func (s *partitionSource) storedElements(x *txEntry) (txqueue.Elements, error) {
+	local := s.view.Elements(x.key.space, x.entry.Key)
+	e, _ := s.view.Get(x.key.space, x.entry.Key)
+	x.torn = local == nil || e.Version != x.version
+	return txqueue.Elements{Local: local}, nil
 }
 
 // try returns the outcome of a request after the transaction's earlier ones.
@@ -181,21 +174,26 @@ func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []by
 		}
 		return a, nil
 	}
+	return tx.source.asGrid().tryOnLeader(x, d, req, encoded) // no other source sets a base
+}
+
+// tryOnLeader is try for a structure of which this process has no copy.
+func (s *gridSource) tryOnLeader(x *txEntry, d *txElements, req structure.Request, encoded []byte) (a structure.Answer, err error) {
 	l := &cluster.Lookup{Get: cluster.Get{
-		Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
+		Partition: s.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
 		Query: &structure.Query{Requests: append(slices.Clip(d.Tried), encoded), Version: uint64(d.Base)},
 	}}
-	if tx.g.router.Read(tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
-		tx.g.readPages(tx.ctx, rpc.Tentative, l)
+	if s.g.router.Read(s.tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
+		s.g.readPages(s.tx.ctx, rpc.Tentative, l)
 	}
 	switch {
 	case l.Err == nil && l.Found.Answer == nil, errors.Is(l.Err, errPageLost):
 		x.written = x.written || structure.Writes(req) // so that the retry asks for an exclusive lock
-		tx.queue.LostAt(queuedTx{tx}, x.key.inQueue())
-		tx.queue.CloseBatch() // it has cached the stale version
-		return a, tx.failed(tx.markConflict())
+		s.queue.LostAt(queuedTx{&s.tx}, x.key.inQueue())
+		s.queue.CloseBatch() // it has cached the stale version
+		return a, s.tx.failed(s.tx.markConflict())
 	case l.Err != nil:
-		return a, tx.failed(l.Err)
+		return a, s.tx.failed(l.Err)
 	}
 	return *l.Found.Answer, nil
 }

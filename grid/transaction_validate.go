@@ -17,37 +17,37 @@ import (
 
 // callValidated runs f. A panic goes on unless the reads behind it are out of date; then the run ends
 // as one that has lost a conflict.
-func (tx *Tx) callValidated(f func(tx *Tx) error) (err error) {
+func (s *gridSource) callValidated(f func(*gridSource) error) (err error) {
 	returned := false
 	defer func() {
 		if returned {
 			return
 		}
-		if tx.conflict == nil {
-			if unsure := tx.validateReads(); isRetryable(unsure) {
-				tx.conflict = unsure
+		if s.tx.conflict == nil {
+			if unsure := s.validateReads(); isRetryable(unsure) {
+				s.tx.conflict = unsure
 			}
 		}
-		if tx.conflict != nil {
+		if s.tx.conflict != nil {
 			_ = recover() // the next run decides
 		}
 	}()
-	err = f(tx)
+	err = f(s)
 	returned = true
 	return err
 }
 
 // validatedError returns the run's error if its reads are still valid. Otherwise it returns a
 // *retryableError, or the reason why validation failed.
-func (tx *Tx) validatedError(failure error) error {
-	late := tx.ctx.Err() != nil
-	unsure := tx.validateReads()
+func (s *gridSource) validatedError(failure error) error {
+	late := s.tx.ctx.Err() != nil
+	unsure := s.validateReads()
 	switch {
 	case unsure == nil:
 		return failure
 	case isRetryable(unsure):
 		return unsure
-	case late && tx.readOnce(), tx.interruptedBy(failure):
+	case late && s.readOnce(), s.tx.interruptedBy(failure):
 		return failure
 	case errors.Is(unsure, ErrIndeterminate): // a validation has no effect
 		unsure = ErrUnavailable
@@ -57,13 +57,13 @@ func (tx *Tx) validatedError(failure error) error {
 }
 
 // validateReads checks that what the run has read still holds. It returns a *retryableError if not.
-func (tx *Tx) validateReads() error {
-	err := tx.commit(false)
+func (s *gridSource) validateReads() error {
+	err := s.tx.source.commit(false)
 	if errors.Is(err, ErrClaimed) || errors.Is(err, ErrTooLarge) {
-		err = tx.validateByPartition()
+		err = s.validateByPartition()
 	}
-	err = tx.markRetryable(err)
-	if err != nil && !isRetryable(err) && (tx.queue.Speculative() || errors.Is(err, ErrNoSpace)) {
+	err = s.markRetryable(err)
+	if err != nil && !isRetryable(err) && (s.queue.Speculative() || errors.Is(err, ErrNoSpace)) {
 		return &retryableError{ErrConflict}
 	}
 	return err
@@ -72,10 +72,10 @@ func (tx *Tx) validateReads() error {
 // validateByPartition validates without locks, one partition after the other. It is for read
 // sets that cannot be prepared: with a claimed entry, or over too many partitions. Each read held
 // from when it was made until its check, so all of them held when the function returned.
-func (tx *Tx) validateByPartition() error {
-	parts, _ := tx.parts(false)
+func (s *gridSource) validateByPartition() error {
+	parts, _ := s.parts(false)
 	for _, p := range slices.Sorted(maps.Keys(parts)) {
-		if err := tx.send([]*cluster.TxnPart{parts[p]}, false); err != nil {
+		if err := s.send([]*cluster.TxnPart{parts[p]}, false); err != nil {
 			return err
 		}
 	}
@@ -84,14 +84,14 @@ func (tx *Tx) validateByPartition() error {
 
 // readOnce reports whether the run has read at most one key from its leader, which is always a
 // consistent state. It may be that of a deposed leader, so it is trusted only if there was no time to ask.
-func (tx *Tx) readOnce() bool {
+func (s *gridSource) readOnce() bool {
 	reads := 0
-	for _, x := range tx.order {
+	for _, x := range s.tx.order {
 		if x.looked && !x.acks() {
 			reads++
 		}
 	}
-	return reads <= 1 && len(tx.queries) == 0 && !tx.readView
+	return reads <= 1 && len(s.tx.queries) == 0 && !s.readView
 }
 
 // interruptedBy reports whether an error says that the run was cut short, and nothing about entries.

@@ -11,7 +11,7 @@ import (
 type Txn struct{ *Tx }
 
 // Key returns the key that the request was routed by.
-func (tx *Txn) Key() []byte { return tx.call.Key }
+func (tx *Txn) Key() []byte { return tx.handler.call.Key }
 
 // Read is [Tx.Read].
 func (tx *Txn) Read(spaceName string, key []byte) (Entry, error) { return tx.Tx.Read(spaceName, key) }
@@ -51,7 +51,7 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return err
 	}

@@ -271,7 +271,7 @@ func (t TxView[T]) Read(key any) (value T, err error) {
 	if err != nil {
 		return value, err
 	}
-	if !t.tx.local() && !t.tx.retried {
+	if s := t.tx.source.asGrid(); s != nil && !s.retried {
 		x, err := t.tx.touch(t.v.space.def.Name, k)
 		if err != nil {
 			return value, err
@@ -280,7 +280,7 @@ func (t TxView[T]) Read(key any) (value T, err error) {
 			e, err := t.v.get(t.tx.ctx, k)
 			if err == nil || errors.Is(err, ErrNotFound) && !t.v.filtered {
 				x.found(&e, err == nil)
-				t.tx.readView = true
+				s.readView = true
 			}
 		}
 	}

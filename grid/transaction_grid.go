@@ -1,0 +1,173 @@
+package grid
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
+)
+
+// gridSource is the source of a run of Transact. It may use any partition, and waits in the handle's per-key queues.
+type gridSource struct {
+	tx    Tx
+	g     *Grid
+	queue txqueue.State
+	// port is set in a port's transaction, and prefetched once its likely keys have been read.
+	port       *hosting.PortTxn
+	prefetched txPrefetch
+	// steps has the writes of a transaction that runs in steps.
+	steps *txqueue.MergedCommit
+	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
+	unversioned bool
+	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.
+	retried, readView bool
+	// writer means that this run or an earlier one had writes to commit, so a snapshot is of no use.
+	writer bool
+	// validated means that the run came as far as the validation of its reads.
+	validated bool
+}
+
+func (s *gridSource) asGrid() *gridSource { return s }
+
+func (s *gridSource) forPort() bool { return s.port != nil }
+
+func (s *gridSource) level() space.Level { return s.g.router.State().Level }
+
+func (s *gridSource) keptLease(*txEntry) time.Duration { return Forever }
+
+func (s *gridSource) definition(name string) (*space.Definition, error) {
+	s.g.keepCurrent()
+	def, err := s.g.Describe(s.tx.ctx, name)
+	return &def, err
+}
+
+func (s *gridSource) checkKey(_ *space.Definition, key []byte) error {
+	if len(key) == 0 || len(key) > space.MaxKeyBytes {
+		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
+	}
+	return nil
+}
+
+func (s *gridSource) checkLimits() error {
+	maxKeys, maxBytes := MaxTransactionKeys, MaxTransactionBytes
+	if s.port != nil {
+		maxKeys, maxBytes = hosting.MaxPortTxnKeys, hosting.MaxPortTxnBytes
+	}
+	if len(s.tx.order) > maxKeys {
+		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", maxKeys), Hint: "split it"}
+	}
+	if s.tx.bytes > maxBytes {
+		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction of more than %d bytes", maxBytes), Hint: "split it"}
+	}
+	return nil
+}
+
+func (s *gridSource) fetch(x *txEntry, versioned bool) error {
+	return s.tx.failed(s.fetchRemote(x, versioned))
+}
+
+// fetchRemote reads an entry from the batch of its queue, or else from its partition.
+func (s *gridSource) fetchRemote(x *txEntry, versioned bool) error {
+	if err := s.prefetch(); err != nil {
+		return err
+	}
+	if known, err := s.fetchQueued(x, versioned); known || err != nil {
+		return err
+	}
+	found, err := s.readSettled(x)
+	switch {
+	case errors.Is(err, ErrLocked):
+		s.tx.conflict = err
+		return err
+	case err != nil:
+		return err
+	case found.Code != space.OK && found.Code != space.CodeNotFound:
+		return found.Code.Err()
+	}
+	x.found(&found.Entry, found.Code == space.OK)
+	s.queue.Cache(x.key.inQueue(), &found.Entry, found.Code == space.OK)
+	return nil
+}
+
+func (s *gridSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	s.warnOfMemoryOnly(def)
+	stored, queries, err := s.searchLeaders(def, q, s.tx.wanted(def.ID, one, MaxTransactionKeys))
+	if err != nil {
+		return nil, s.tx.failed(err)
+	}
+	return s.tx.matches(q, stored, queries, one)
+}
+
+// searchLeaders collects up to limit stored matches from the partitions that can hold any. It also returns
+// the queries that the commit must validate if the caller relies on having all matches.
+func (s *gridSource) searchLeaders(def *space.Definition, q txQuery, limit int) (entries []space.Entry, queries []txQuery, err error) {
+	if err := s.queue.AwaitTurn(s.tx.ctx, nil); err != nil {
+		return nil, nil, err
+	}
+	if err := s.queue.AwaitCommitted(s.tx.ctx); err != nil {
+		return nil, nil, s.queueError(err)
+	}
+	groups := s.g.router.Groups()
+	if p, ok := s.g.handle.Routed(def, q.template, q.condition); ok {
+		groups = [][]space.PartitionID{{p}}
+	}
+	type part struct {
+		entries []space.Entry
+		queries []txQuery
+		err     error
+	}
+	parts := make([]part, len(groups))
+	var wg sync.WaitGroup
+	for i, partitions := range groups {
+		if len(partitions) > 0 {
+			wg.Go(func() {
+				x := &parts[i]
+				x.entries, x.queries, x.err = s.searchGroup(q, partitions, limit)
+			})
+		}
+	}
+	wg.Wait()
+	for i := range parts {
+		if parts[i].err != nil {
+			return nil, nil, parts[i].err
+		}
+		entries = append(entries, parts[i].entries...)
+		queries = append(queries, parts[i].queries...)
+	}
+	return entries, queries, nil
+}
+
+// searchGroup searches partitions of one group, page by page. The commit validates each partition
+// from the seq of its first page.
+func (s *gridSource) searchGroup(what txQuery, partitions []space.PartitionID, limit int) (entries []space.Entry, queries []txQuery, err error) {
+	q := cluster.Match{
+		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, handle.QueryPage),
+		Whole: true, // fail now if entries may be archived, as the commit would
+	}
+	for len(q.Partitions) > 0 {
+		m, err := s.g.router.Match(s.tx.ctx, cluster.Linearizable, q)
+		if err == nil {
+			err = m.Code.Err()
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		for i, seq := range m.Seqs {
+			what.partition, what.seq = q.Partitions[i], seq
+			if n := len(queries); n == 0 || queries[n-1].partition != what.partition {
+				queries = append(queries, what)
+			}
+		}
+		if entries = append(entries, m.Entries...); len(entries) >= limit {
+			return entries, queries, nil
+		}
+		q.Partitions, q.From = q.Partitions[m.Done:], m.Next
+	}
+	return entries, queries, nil
+}
