@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -33,17 +33,7 @@ func checkOutsideWrite(run *hosting.Run) error {
 	}
 }
 
-// opWrites reports whether an operation may change anything.
-func opWrites(o space.Op) bool {
-	switch o.Code {
-	case space.OpRead, space.OpReadMatch, space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpLock, space.OpReadJobs:
-		return false
-	case space.OpStructure:
-		return !structure.IsRead(o.Value)
-	default:
-		return true
-	}
-}
+func opWrites(o space.Op) bool { return txqueue.OpWrites(o) }
 
 // refuseCall fails a call that must not be made, and reports whether it did.
 func refuseCall(run *hosting.Run, c *cluster.Call) bool {
@@ -80,7 +70,7 @@ func (r handlerGuard) WaitAny(ctx context.Context, op space.Op) (space.Reply, er
 	return r.routes.WaitAny(ctx, op)
 }
 
-// checkOutsideCommit is checkOutsideWrite for a transaction, which may be read-only. Tx.send calls
+// checkOutsideCommit is checkOutsideWrite for a transaction, which may be read-only. gridSource.send calls
 // it rather than the decorator, because a queued transaction is sent with another context.
 func checkOutsideCommit(ctx context.Context, parts []*cluster.TxnPart) error {
 	run := hosting.RunOf(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -20,19 +21,11 @@ import (
 // If the structure is new or this process has a replica of it, the requests run on an O(1) copy. Otherwise each goes to
 // the leader as a query, together with the writes before it.
 
-// elementState is the uncommitted content of a structure.
-type elementState struct {
-	// Unless base is 0, the content is what the writes in tried make of the stored structure of that version.
-	base  space.Seq
-	tried [][]byte
-	local *structure.Structure // if base is 0
-}
-
 // txElements is what a transaction has done with the structure under one key.
 type txElements struct {
-	elementState // its local is set by freeze
-	editor       structure.Editor
-	kind         structure.Kind
+	txqueue.Elements // its Local is set by freeze
+	editor           structure.Editor
+	kind             structure.Kind
 
 	before []space.Op     // what the transaction has done to the key until then
 	writes [][]byte       // the requests that have changed something
@@ -47,7 +40,7 @@ type txElements struct {
 func (tx *Tx) Do(spaceName string, op space.Op) (space.Result, error) {
 	x, err := tx.touch(spaceName, op.Key)
 	if err == nil && !x.looked {
-		err = tx.fetch(x, false)
+		err = tx.source.fetch(x, false)
 	}
 	switch {
 	case err != nil:
@@ -75,31 +68,18 @@ func (tx *Tx) Do(spaceName string, op space.Op) (space.Result, error) {
 	if err != nil {
 		return space.Result{}, err
 	}
-	return structop.Outcome(kind, &r), tx.checkLimits()
+	return structop.Outcome(kind, &r), tx.source.checkLimits()
 }
 
 func (tx *Tx) checkStructures(spaceName string) error {
-	level := space.LevelFirst
-	if v, ok := tx.view.(structureView); ok {
-		level = v.Level()
-	} else if !tx.local() {
-		level = tx.g.router.State().Level
-	}
-	if level < space.LevelStructures {
+	if tx.source.level() < space.LevelStructures {
 		return errNoStructures
 	}
-	def, err := tx.definition(spaceName)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return err
 	}
 	return def.CheckStructures()
-}
-
-// structureView is a leaderView that has structures.
-type structureView interface {
-	Level() space.Level
-	// Elements returns the structure under a key as it is now, or nil.
-	Elements(id space.ID, key []byte) *structure.Structure
 }
 
 // request runs a request on the transaction's view of an entry.
@@ -123,8 +103,8 @@ func (tx *Tx) request(x *txEntry, req structure.Request, op *space.Op) (structur
 		return a.Result, err
 	}
 	d.work = d.work.Add(a.Result.Work)
-	if d.writes, tx.bytes = append(d.writes, op.Value), tx.bytes+len(op.Value); d.base != 0 {
-		d.tried = append(d.tried, op.Value)
+	if d.writes, tx.bytes = append(d.writes, op.Value), tx.bytes+len(op.Value); d.Base != 0 {
+		d.Tried = append(d.Tried, op.Value)
 	}
 	switch {
 	case a.Kind == 0: // the last element is gone
@@ -147,62 +127,73 @@ func (tx *Tx) elementsOf(x *txEntry, kind structure.Kind) (*txElements, error) {
 		return x.elements, nil
 	}
 	d := &txElements{kind: kind, before: x.appendWrite(nil, true)}
-	v, inHandler := tx.view.(structureView)
 	switch {
 	case !x.present:
 	case x.entry.Kind == Fields:
-		d.local = structure.MapOf(x.entry.Value)
+		d.Local = structure.MapOf(x.entry.Value)
 	case x.inherited != nil:
-		d.elementState = *x.inherited
-		d.tried = slices.Clip(d.tried)
-	case inHandler: // if it has changed since its entry was read, the commit fails and the handler runs again
-		d.local = v.Elements(x.key.space, x.entry.Key)
-		x.torn = tx.tornAt(x, d.local)
-	case tx.local():
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: "a scatter cannot read the elements of a structure", Hint: "read them in the caller"}
+		d.Elements = *x.inherited
+		d.Tried = slices.Clip(d.Tried)
 	default:
-		tx.queueState.writer = true // a snapshot has no elements for a retry
-		if tx.g.node != nil {
-			d.local = tx.g.node.Elements(x.key.space, x.entry.Key, x.version)
+		stored, err := tx.source.storedElements(x)
+		if err != nil {
+			return nil, err
 		}
-		if d.local == nil {
-			d.base = x.version
-		}
+		d.Elements = stored
 	}
-	d.editor.Reset(d.local)
+	d.editor.Reset(d.Local)
 	return d, nil
 }
 
-// tornAt reports whether elements, which were just read from the view, may not belong to the entry that was read before.
-func (tx *Tx) tornAt(x *txEntry, elements *structure.Structure) bool {
-	e, _ := tx.view.Get(x.key.space, x.entry.Key)
-	return elements == nil || e.Version != x.version
+// storedElements uses the member's replica if that has the version which was read. Otherwise requests go to the leader.
+func (s *gridSource) storedElements(x *txEntry) (txqueue.Elements, error) {
+	s.writer = true // a snapshot has no elements for a retry
+	if s.g.node != nil {
+		if local := s.g.node.Elements(x.key.space, x.entry.Key, x.version); local != nil {
+			return txqueue.Elements{Local: local}, nil
+		}
+	}
+	return txqueue.Elements{Base: x.version}, nil
+}
+
+// storedElements returns the structure as it is now. If it has changed since its entry was read, the commit fails and
+// the handler runs again.
+func (s *partitionSource) storedElements(x *txEntry) (txqueue.Elements, error) {
+	local := s.view.Elements(x.key.space, x.entry.Key)
+	e, _ := s.view.Get(x.key.space, x.entry.Key)
+	x.torn = local == nil || e.Version != x.version
+	return txqueue.Elements{Local: local}, nil
 }
 
 // try returns the outcome of a request after the transaction's earlier ones.
 func (tx *Tx) try(x *txEntry, d *txElements, req structure.Request, encoded []byte) (a structure.Answer, err error) {
-	if d.base == 0 {
+	if d.Base == 0 {
 		a.Result, a.Refusal = d.editor.DoWhole(req)
 		if d.editor.Edits = d.editor.Edits[:0]; a.Result.Changed && d.editor.Exists() {
 			a.Kind, a.Root = d.editor.Kind(), d.editor.AppendRoot(nil)
 		}
 		return a, nil
 	}
+	return tx.source.asGrid().tryOnLeader(x, d, req, encoded) // no other source sets a base
+}
+
+// tryOnLeader is try for a structure of which this process has no copy.
+func (s *gridSource) tryOnLeader(x *txEntry, d *txElements, req structure.Request, encoded []byte) (a structure.Answer, err error) {
 	l := &cluster.Lookup{Get: cluster.Get{
-		Partition: tx.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
-		Query: &structure.Query{Requests: append(slices.Clip(d.tried), encoded), Version: uint64(d.base)},
+		Partition: s.g.partitionOf(x.key.space, x.entry.Key), Space: x.key.space, Key: x.entry.Key,
+		Query: &structure.Query{Requests: append(slices.Clip(d.Tried), encoded), Version: uint64(d.Base)},
 	}}
-	if tx.g.router.Read(tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
-		tx.g.readPages(tx.ctx, rpc.Tentative, l)
+	if s.g.router.Read(s.tx.ctx, rpc.Tentative, []*cluster.Lookup{l}); !structure.Writes(req) {
+		s.g.readPages(s.tx.ctx, rpc.Tentative, l)
 	}
 	switch {
 	case l.Err == nil && l.Found.Answer == nil, errors.Is(l.Err, errPageLost):
 		x.written = x.written || structure.Writes(req) // so that the retry asks for an exclusive lock
-		tx.lostAt(x.key)
-		tx.queueState.batch.close() // it has cached the stale version
-		return a, tx.failed(tx.markConflict())
+		s.queue.LostAt(queuedTx{&s.tx}, x.key.inQueue())
+		s.queue.CloseBatch() // it has cached the stale version
+		return a, s.tx.failed(s.tx.markConflict())
 	case l.Err != nil:
-		return a, tx.failed(l.Err)
+		return a, s.tx.failed(l.Err)
 	}
 	return *l.Found.Answer, nil
 }
@@ -240,9 +231,9 @@ func (d *txElements) appendOps(ops []space.Op, x *txEntry) []space.Op {
 }
 
 // freeze returns the content for the transactions behind this one in its batch. It returns nil for nil.
-func (d *txElements) freeze() *elementState {
+func (d *txElements) freeze() *txqueue.Elements {
 	if d == nil {
 		return nil
 	}
-	return &elementState{base: d.base, tried: d.tried, local: d.editor.Structure()}
+	return &txqueue.Elements{Base: d.Base, Tried: d.Tried, Local: d.editor.Structure()}
 }

@@ -81,6 +81,7 @@ var restrictions = []restriction{
 	// The order inside grid. Only its root and grid/internal connect a cluster with pumps, writers and readers.
 	{pkg: "grid/internal/replica/...", only: []string{"grid/space/...", "internal/..."}},
 	{pkg: "grid/replica", only: []string{"grid/internal/replica"}},
+	{pkg: "grid/internal/txqueue", only: clientSide},
 	{pkg: "grid/internal/view", only: []string{"grid/space", "grid/internal/pending", "internal/..."}},
 	{pkg: "grid/cluster/internal/...", only: append([]string{"grid/cluster/internal/...", "grid/internal/replica"}, clientSide...)},
 	{pkg: "grid/cluster/...", only: append([]string{"grid/internal/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
