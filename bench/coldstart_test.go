@@ -5,14 +5,16 @@ package bench
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"slices"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // Members start cold from stores that are made once, and have every entry again; a
 // second measurement finds what the first one made, and another one does not.
 func TestColdStart(t *testing.T) {
+	programtest.Need(t, "redis-server")
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -20,10 +22,7 @@ func TestColdStart(t *testing.T) {
 	cfg := ColdStartConfig{
 		Start: Start{Program: program, Args: memberArgs}, Members: []int{1, 3}, Dir: t.TempDir(), Workload: Workload{Keys: 2000},
 	}
-	want := []string{"coldstart-1 at spacegrid", "coldstart-3 at spacegrid", "coldstart at pebble iteration"}
-	if _, err := exec.LookPath("redis-server"); err == nil {
-		want = append(want, "coldstart at redis")
-	}
+	want := []string{"coldstart-1 at spacegrid", "coldstart-3 at spacegrid", "coldstart at pebble iteration", "coldstart at redis"}
 	made := 0
 	cfg.Progress = func(line string) {
 		if len(line) > 5 && line[:5] == "write" {

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -17,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // memberArgument makes the test binary a member, so that comparisons of
@@ -93,9 +93,7 @@ var short = Load{Warmup: 20 * time.Millisecond, Duration: 250 * time.Millisecond
 // members inside this process and with processes of their own, and nothing that
 // it started is left afterwards.
 func TestCompare(t *testing.T) {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not installed")
-	}
+	programtest.Need(t, "redis-server")
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -7,12 +7,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // Changes reach every database beside the plain writes of the same changes; skewed
 // ones are folded on the way; all of them are durable in the end; and nothing that was
 // made is left.
 func TestPump(t *testing.T) {
+	postgrestest.Need(t)
 	dir := t.TempDir()
 	report, err := Pump(t.Context(), PumpConfig{
 		Dir: dir, Workload: Workload{Keys: 500_000, Zipf: 8}, Load: Load{Warmup: 50 * time.Millisecond, Duration: 250 * time.Millisecond},

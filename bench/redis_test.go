@@ -6,18 +6,17 @@ import (
 	"errors"
 	"net"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // redisServer starts the peer. Only where it is not installed its tests are left
 // out.
 func redisServer(t *testing.T) *Redis {
 	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("redis-server is not installed")
-	}
+	programtest.Need(t, "redis-server")
 	r, err := StartRedis(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)

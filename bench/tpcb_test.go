@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/internal/proof/tpcb"
 )
 
@@ -64,6 +65,7 @@ func TestGridBalances(t *testing.T) {
 
 // The check passes after a run of pgbench, and finds a wrong balance and a missing transaction.
 func TestPostgresBalances(t *testing.T) {
+	postgrestest.Need(t)
 	ctx, cfg := t.Context(), tinyBank(t)
 	b, err := openPostgresBank(ctx, cfg, 1, new(Report))
 	if err != nil {

@@ -6,10 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // Every way to sell is measured in both layouts, passes its audit, and is compared with its baselines.
 func TestTransact(t *testing.T) {
+	postgrestest.Need(t)
 	report, err := Transact(t.Context(), TransactConfig{
 		Callers: []int{4}, Shapes: []string{"items"}, Load: Load{Warmup: -1, Duration: 100 * time.Millisecond, Grace: 30 * time.Second},
 	})

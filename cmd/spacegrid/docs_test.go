@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // tried is a command block of a page that is marked to be tried, and the output that
@@ -38,6 +39,7 @@ func TestDecimalsPage(t *testing.T) { tryPage(t, "decimals.md", 2) }
 // Those of docs/postgres.md do, with a server.
 func TestPostgresPage(t *testing.T) {
 	dsn := postgresServer.Server(t).NewDatabase(t)
+	programtest.Need(t, "pgbench", "psql")
 	// The tables are pgbench's own, but with few rows.
 	setup := exec.CommandContext(t.Context(), "sh", "-ec", `pgbench --initialize --init-steps=tp "$0"
 		psql "$0" -c "INSERT INTO pgbench_accounts SELECT n, 1, 0, '' FROM generate_series(1, 100) n"`, dsn)
@@ -59,6 +61,10 @@ func tryPage(t *testing.T, name string, least int, env ...string) {
 	blocks := tried.FindAllStringSubmatch(string(page), -1)
 	if len(blocks) < least {
 		t.Fatalf("%d blocks to try", len(blocks))
+	}
+	programtest.Need(t, "bash")
+	for _, b := range blocks {
+		programtest.Need(t, programsIn(b[1])...)
 	}
 	binary, err := exec.LookPath("spacegrid") // which is this test, see TestMain
 	if err != nil {

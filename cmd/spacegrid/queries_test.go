@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // queriesData names another file than the sample to ask about, with the same
@@ -40,13 +41,8 @@ var queriesIndexes = []string{"Phase of flight", "Flight Date:ordered", "Origin 
 // round once, in the division.
 func TestQueriesAgreeWithSQLite(t *testing.T) {
 	csv := os.Getenv(queriesData)
-	program, err := exec.LookPath("sqlite3")
-	switch {
-	case err != nil && csv != "":
-		t.Fatal("sqlite3 is not installed: there is nothing to compare with")
-	case err != nil:
-		t.Skip("SKIPPED: sqlite3 is not installed, so nothing is compared with it")
-	case csv == "":
+	program := programtest.Find(t, "sqlite3")
+	if csv == "" {
 		csv = filepath.Join("testdata", "birdstrikes.csv")
 	}
 	s := importStrikes(t, csv)

@@ -3,16 +3,16 @@ package main
 import (
 	"context"
 	"fmt"
-	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 // postgresServer is the server of all tests that do not end theirs.
-var postgresServer pgtest.Shared
+var postgresServer postgrestest.Shared
 
 // scriptDatabaseKey is the key of a *scriptDatabase among the values of a script.
 type scriptDatabaseKey struct{}
@@ -33,11 +33,10 @@ func scriptPostgres(ts *testscript.TestScript, neg bool, args []string) {
 	at := ts.Value(scriptDatabaseKey{}).(*scriptDatabase)
 	switch {
 	case args[0] == "database" && len(args) == 2:
-		at.dsn = postgresServer.Server(scriptTB{ts: ts}).NewDatabase(scriptTB{ts: ts})
+		at.dsn = postgresServer.Server(scriptTest(ts)).NewDatabase(scriptTest(ts))
 		ts.Setenv(args[1], at.dsn)
 	case args[0] == "start" && len(args) >= 2:
-		s, err := pgtest.Start(args[2:]...)
-		ts.Check(err)
+		s := postgrestest.Start(scriptTest(ts), args[2:]...)
 		ts.Defer(func() { ts.Check(s.Close()) })
 		at.alone, at.dsn = s, s.DSN("postgres")
 		ts.Setenv(args[1], at.dsn)
@@ -61,18 +60,6 @@ func scriptPostgres(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("there is nothing that could %s", args[0])
 	}
 }
-
-// scriptTB is a script as package pgtest sees a test: it can fail.
-type scriptTB struct {
-	testing.TB // nil: nothing else is asked of it
-	ts         *testscript.TestScript
-}
-
-// Helper implements [testing.TB].
-func (scriptTB) Helper() {}
-
-// Fatal implements [testing.TB].
-func (tb scriptTB) Fatal(args ...any) { tb.ts.Fatalf("%s", fmt.Sprint(args...)) }
 
 // queryColumn returns the first column of what a statement returns.
 func queryColumn(dsn, sql string) ([]string, error) {

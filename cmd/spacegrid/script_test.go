@@ -61,6 +61,7 @@ const portsPerMember = 4
 //
 //	alone                       waits until no other test keeps a whole cluster busy
 //	exits CODE spacegrid ARGS…  runs a command line that ends with the status CODE
+//	need PROGRAM…               skips the script unless these are installed: see package programtest
 //	ready [ADDR]                waits until a member answers at $PEER, or at ADDR
 //	disk FOLDER SIZE            mounts an empty file system in memory
 //	goredis                     uses $REDIS through go-redis
@@ -80,6 +81,7 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		Setup: func(env *testscript.Env) error {
+			env.Values[scriptTestKey{}] = env.T()
 			env.Values[scriptDatabaseKey{}] = &scriptDatabase{}
 			released, err := filepath.Abs("../../internal/proof/released/testdata/3d75f7a.tar.gz")
 			if err != nil {
@@ -100,7 +102,7 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"alone": scriptAlone, "exits": scriptExits, "ready": scriptReady, "until": scriptUntil, "disk": scriptDisk, "goredis": scriptGoRedis,
-			"postgres": scriptPostgres, "stored": scriptStored, "probe": scriptProbe,
+			"postgres": scriptPostgres, "stored": scriptStored, "probe": scriptProbe, "need": scriptNeed,
 		},
 		Condition: func(name string) (bool, error) {
 			if name == "mounts" {

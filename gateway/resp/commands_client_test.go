@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // The usual Go client works as with Redis, over either protocol.
@@ -141,10 +143,7 @@ func TestRedisTools(t *testing.T) {
 	_, address := startCommands(t, CommandsConfig{})
 	host, port, _ := strings.Cut(address, ":")
 	run := func(name string, args ...string) string {
-		program, err := exec.LookPath(name)
-		if err != nil {
-			t.Skip("SKIPPED: " + name + " is not installed, so it is not tried")
-		}
+		program := programtest.Find(t, name)
 		out, err := exec.CommandContext(t.Context(), program, append([]string{"-h", host, "-p", port}, args...)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s %v: %v\n%s", name, args, err, out)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -22,10 +23,7 @@ import (
 // address. Without one installed the test is skipped.
 func startRedis(t testing.TB) string {
 	t.Helper()
-	program, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Skip("SKIPPED: redis-server is not installed, so nothing is compared with it")
-	}
+	program := programtest.Find(t, "redis-server")
 	address := freeAddresses(t, 1)[0]
 	_, port, _ := net.SplitHostPort(address)
 	command := exec.Command(program, "--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir())

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/gateway/web"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // awkwardKeys are keys that an address may lose on its way.
@@ -138,10 +139,7 @@ func TestShortenedAddress(t *testing.T) {
 	if !strings.Contains(p.Hint, "entries?key=..") {
 		t.Errorf("the hint is %q", p.Hint)
 	}
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		t.Skip("SKIPPED: curl is not installed, so it shortens nothing")
-	}
+	curl := programtest.Find(t, "curl")
 	for _, path := range []string{"..", "%2e%2e", ".", "%2e"} {
 		out, err := exec.CommandContext(t.Context(), curl, "-sS", "-L", "-X", "DELETE", "http://"+d.addr+"/v1/spaces/default/entries/"+path).Output()
 		if err != nil {

@@ -3,7 +3,6 @@ package postgres
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -162,10 +162,7 @@ func TestLookup(t *testing.T) {
 // Behind PgBouncer, tables of the grid are loaded and looked up, and following is refused by name.
 func TestPooler(t *testing.T) {
 	t.Parallel()
-	program, err := exec.LookPath("/usr/sbin/pgbouncer")
-	if err != nil {
-		t.Skip("PgBouncer is not installed (apt-get install pgbouncer)")
-	}
+	program := programtest.Find(t, "pgbouncer")
 	f := newFixture(t, "CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1)")
 	free, err := ports.Free(t.Context(), 1)
 	f.must(err)

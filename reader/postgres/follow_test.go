@@ -9,7 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable/pgtabletest"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // large is a value that PostgreSQL stores outside its row.
@@ -202,14 +202,11 @@ func TestPartitionedTable(t *testing.T) {
 // The server starts without logical replication, which the check names.
 func TestServerFaults(t *testing.T) {
 	t.Parallel()
-	server, err := pgtest.Start("fsync = off")
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := postgrestest.Start(t, "fsync = off")
 	t.Cleanup(func() { server.Close() })
 	f := connect(t, server.DSN("postgres"))
 	f.exec("CREATE TABLE a (id int PRIMARY KEY)", "ALTER SYSTEM SET wal_level = logical")
-	_, _, err = f.open(f.dsn, "tables: [{table: a}]").Check(t.Context())
+	_, _, err := f.open(f.dsn, "tables: [{table: a}]").Check(t.Context())
 	f.wantError(err, "wal_level is replica")
 	restart := func() {
 		f.must(server.Restart())

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // A followed table with a generated column stays writable for its application, whatever its replica identity.
@@ -46,10 +46,7 @@ func TestIdentityAdvice(t *testing.T) {
 // A reader never acts as a synchronous standby: it is refused, and a running one disconnects.
 func TestNeverASynchronousStandby(t *testing.T) {
 	t.Parallel()
-	server, err := pgtest.Start("wal_level = logical", "fsync = off", "synchronous_commit = local")
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := postgrestest.Start(t, "wal_level = logical", "fsync = off", "synchronous_commit = local")
 	t.Cleanup(func() { server.Close() })
 	f := connect(t, server.DSN("postgres"))
 	f.exec("CREATE TABLE a (id int PRIMARY KEY)")
@@ -62,7 +59,7 @@ func TestNeverASynchronousStandby(t *testing.T) {
 	db := f.add("tables: [{table: a}]")
 	for _, names := range []string{"*", `ANY 1 (s1, "*")`, `FIRST 1 (s1, "Spacegrid reader shop-1")`} {
 		setStandbys(names)
-		_, _, err = f.open(f.dsn, "tables: [{table: a}]").Check(t.Context())
+		_, _, err := f.open(f.dsn, "tables: [{table: a}]").Check(t.Context())
 		f.wantError(err, "synchronous_standby_names")
 		f.add("tables: [{table: a, owner: grid}]")
 	}

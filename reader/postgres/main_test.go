@@ -17,13 +17,13 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 const patience = time.Minute
 
 // The synchronous standby never connects, so a session that asks for it hangs in its commit.
-var shared = pgtest.Shared{Settings: []string{
+var shared = postgrestest.Shared{Settings: []string{
 	"wal_level = logical", "fsync = off", "max_replication_slots = 40", "autovacuum = off",
 	"synchronous_standby_names = 'absent'", "synchronous_commit = local",
 }}

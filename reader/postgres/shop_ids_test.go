@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/processingunit"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 // Writes without a key take ids from the table's sequence, so they never collide with SQL inserts.
@@ -93,7 +93,7 @@ func TestIDsInTransactions(t *testing.T) {
 
 // A block outlasts a crash of the database, which does not give its ids out again.
 func TestIDsAndAnOutage(t *testing.T) {
-	own := pgtest.Shared{Settings: []string{"synchronous_commit = off", "wal_writer_delay = 10s"}}
+	own := postgrestest.Shared{Settings: []string{"synchronous_commit = off", "wal_writer_delay = 10s"}}
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server := own.Server(t)
 	s := openShop(t, server, "SET synchronous_commit = on; CREATE TABLE notes (id serial PRIMARY KEY, text text)", grid.Config{})

@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 type note struct {
@@ -33,7 +33,7 @@ func (s *shop) sink() grid.SinkStatus {
 // Its own are held back at the limit, and all arrive without a resync.
 func TestOutageConcernsOnlyTheSinksSpaces(t *testing.T) {
 	const limit, size = 512 << 10, 4 << 10
-	var own pgtest.Shared
+	var own postgrestest.Shared
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server, config := own.Server(t), grid.Config{Tune: func(n *cluster.NodeConfig) {
 		n.RetentionBytes, n.BacklogBytes, n.HoldBackWait = limit/4, limit, -1

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
@@ -88,10 +89,7 @@ func appliedOnce(t *testing.T, d *database, src *sinktest.Source) {
 // A server that dies in the middle of a transaction, again and again, applies every
 // change once: the pump goes on when it is back.
 func TestServerKilledInTransaction(t *testing.T) {
-	server, err := pgtest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := postgrestest.Start(t)
 	t.Cleanup(func() { server.Close() })
 	dsn := server.NewDatabase(t)
 	w := open(t, postgres.Config{DSN: postgres.DSN(dsn), Journal: true})
@@ -128,10 +126,7 @@ func TestServerKilledInTransaction(t *testing.T) {
 // changes in the grid.
 func TestServerSetBack(t *testing.T) {
 	t.Parallel()
-	server, err := pgtest.Start("fsync = off")
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := postgrestest.Start(t, "fsync = off")
 	t.Cleanup(func() { server.Close() })
 	must := func(steps ...func() error) {
 		t.Helper()

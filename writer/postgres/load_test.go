@@ -12,16 +12,14 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 // Who only reads can do so from a standby, where nothing can be written.
 func TestReadOnly(t *testing.T) {
-	server, err := pgtest.Start("fsync = off")
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := postgrestest.Start(t, "fsync = off")
 	defer server.Close()
 	dsn := postgres.DSN(server.DSN("postgres"))
 	reader := func(name string) *postgres.Writer {

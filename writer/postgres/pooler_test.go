@@ -5,25 +5,20 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
 
 // pgBouncer starts a PgBouncer before the shared server and returns dsn as it leads through it.
 func pgBouncer(t *testing.T, dsn, mode string) string {
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil {
-		if program, err = exec.LookPath("/usr/sbin/pgbouncer"); err != nil {
-			t.Skip("PgBouncer is not installed (apt-get install pgbouncer)")
-		}
-	}
+	program := programtest.Find(t, "pgbouncer")
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

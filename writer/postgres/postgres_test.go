@@ -12,13 +12,13 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 // shared is the server of all tests that do not stop theirs. Nothing of it has to
 // survive the machine, and many databases are created on it.
-var shared = pgtest.Shared{Settings: []string{"fsync = off"}}
+var shared = postgrestest.Shared{Settings: []string{"fsync = off"}}
 
 func TestMain(m *testing.M) {
 	// Those that run beside each other mostly wait, for the server or for the pump's patience to end.

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -80,9 +81,7 @@ func New(t *testing.T, faults Faults, sunk string, program ...string) *Rig {
 		r.seed = 1 + rand.Uint64N(1e6)
 	}
 	t.Log("seed", r.seed)
-	var err error
-	r.Postgres, err = pgtest.Start()
-	Check(t, err)
+	r.Postgres = postgrestest.Start(t)
 	t.Cleanup(func() { Check(t, r.Postgres.Close()) })
 	t.Setenv("DSN", r.Postgres.DSN("postgres"))
 	addrs := FreeAddrs(t, 3*members+workers)

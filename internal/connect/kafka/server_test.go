@@ -29,6 +29,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -98,11 +99,7 @@ func StopSharedServer() {
 // SharedServer returns the server that all tests share, and starts it for the first.
 func SharedServer(tb testing.TB) *Server {
 	tb.Helper()
-	_, noJars := os.Stat(jars)
-	_, noJava := exec.LookPath("java")
-	if err := errors.Join(noJars, noJava); err != nil && os.Getenv("SPACEGRID_REQUIRE_KAFKA") == "" {
-		tb.Skipf("Kafka is not installed (install Java 17 and Maven, and run `make kafka-jars`): %v", err)
-	}
+	programtest.Kafka(tb, jars)
 	shared.Do(func() {
 		shared.server = new(Server)
 		shared.err = shared.server.create()

@@ -15,11 +15,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable/pgtabletest"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // The server's defaults differ from Settings, so the tests fail if one of those is missing.
-var shared = pgtest.Shared{Settings: []string{
+var shared = postgrestest.Shared{Settings: []string{
 	"datestyle = 'German'", "timezone = 'Asia/Kolkata'", "intervalstyle = 'sql_standard'", "bytea_output = 'escape'", "extra_float_digits = 0",
 }}
 

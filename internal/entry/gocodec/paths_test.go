@@ -28,9 +28,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/processingunit"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 var allOptions = []string{"", "", ",omitempty", ",text", ",number", ",json", ",nullable", ",text,omitempty"}
@@ -273,7 +273,7 @@ func (r *pathRig) filterByEachField(t *rapid.T, in sample) (found int) {
 // checkSink compares the rows of a PostgreSQL sink with the samples.
 func (r *pathRig) checkSink(t *testing.T, samples []sample) {
 	t.Helper()
-	server := pgtest.Shared{Settings: []string{"fsync = off"}}
+	server := postgrestest.Shared{Settings: []string{"fsync = off"}}
 	t.Cleanup(func() {
 		if err := server.Close(); err != nil {
 			t.Error(err)

@@ -16,7 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 var (
@@ -52,8 +52,7 @@ func must(t *testing.T, err error) {
 
 // Stored values, additions with bounds, filters, orders, cursors and aggregates equal PostgreSQL's to the digit.
 func TestEqualToPostgreSQL(t *testing.T) {
-	server, err := pgtest.Start()
-	must(t, err)
+	server := postgrestest.Start(t)
 	defer func() { must(t, server.Close()) }()
 	db, err := server.Connect(t.Context(), "postgres")
 	must(t, err)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 // stopJobs ends what a failed script has started. The workers of unit run are not in its process group.
@@ -30,8 +30,7 @@ func withPagePorts(text string) string {
 func (m *machine) checkTutorial(t *testing.T) {
 	t.Helper()
 	t.Parallel()
-	server, err := pgtest.Start("wal_level = logical")
-	must(t, err)
+	server := postgrestest.Start(t, "wal_level = logical")
 	defer func() { must(t, server.Close()) }()
 	setup := fmt.Sprintf("\n```sh\n%sexport SPACEGRID_ADDR=127.0.0.1:7402 DATABASE_URL='%s'\n```\n", stopJobs, server.DSN("postgres"))
 	m.checkLightClient(t, filepath.Join(m.follow(t, setup+withPagePorts(m.page(t, "tutorial.md"))), "shop"))

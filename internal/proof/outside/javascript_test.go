@@ -4,9 +4,10 @@ package outside
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 const typescript = "typescript@7.1.2"
@@ -15,9 +16,7 @@ const typescript = "typescript@7.1.2"
 // three members and a secured one.
 func (m *machine) checkJavaScript(t *testing.T) {
 	t.Helper()
-	if _, err := exec.LookPath("npm"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("this needs Node and npm")
-	}
+	programtest.Need(t, "node", "npm")
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, os.DirFS("testdata")))
 	base := portBase(t)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	release "github.com/spacegrid/spacegrid/internal/sys/version"
 )
@@ -38,6 +39,7 @@ func TestFromOutside(t *testing.T) {
 	if !*enabled {
 		t.Skip("run it with make outside")
 	}
+	programtest.Need(t, "bash", "curl", "git", "make")
 	m := newMachine(t)
 	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
 	t.Run("Tutorial", m.checkTutorial)

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 const pythonGenerator = "openapi-python-client==0.29.1"
@@ -18,6 +20,7 @@ func TestPythonClient(t *testing.T) {
 	if !*python {
 		t.Skip("run it with make openapi-python")
 	}
+	programtest.Need(t, "python3")
 	root, err := filepath.Abs("../../..")
 	must(t, err)
 	m := &machine{root: root, env: append(os.Environ(), "CHECKOUT="+root)}

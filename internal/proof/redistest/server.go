@@ -7,13 +7,13 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -44,9 +44,7 @@ type Server struct {
 // dump is empty, the server loads that file. It validates all packed nodes that it is given.
 func Start(tb testing.TB, program, dump string, flags ...string) *Server {
 	tb.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		tb.Skipf("SKIPPED: %s is not installed", program)
-	}
+	programtest.Need(tb, program)
 	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	must(tb, err)
 	must(tb, l.Close())

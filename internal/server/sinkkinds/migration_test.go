@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 // migratedRows is more than one page of a refresh.
@@ -83,7 +83,7 @@ func migrationSettings(more string) string {
 
 func startMigration(t *testing.T) *migration {
 	t.Helper()
-	server := &pgtest.Shared{Settings: []string{"wal_level = logical", "fsync = off"}}
+	server := &postgrestest.Shared{Settings: []string{"wal_level = logical", "fsync = off"}}
 	m := &migration{T: t, spaces: map[string]*grid.Space[person]{}}
 	t.Cleanup(func() { m.must(server.Close()) })
 	dsn := server.Server(t).NewDatabase(t)

@@ -25,6 +25,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -113,7 +114,7 @@ func (r *rig) declare(args, keys string) {
 
 // pids asks the operating system for the processes that run a copy of the program in this directory.
 func (r *rig) pids() (pids []int) {
-	out, _ := exec.Command("ps", "-eww", "-o", "pid=,args=").Output()
+	out, _ := exec.Command(programtest.Find(r, "ps"), "-eww", "-o", "pid=,args=").Output()
 	for line := range strings.Lines(string(out)) {
 		var pid int
 		var program string

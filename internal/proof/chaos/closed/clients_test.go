@@ -22,6 +22,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	launcher "github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -43,7 +44,7 @@ func TestClients(t *testing.T) {
 	p.admin("user add ann write:default:mine:* --password-stdin")
 	_, port, _ := net.SplitHostPort(p.resp)
 	run := func(line ...string) string {
-		cmd := exec.Command(line[0], append(line[1:], port, p.ca())...)
+		cmd := exec.Command(programtest.Find(t, line[0]), append(line[1:], port, p.ca())...)
 		cmd.Env = append(os.Environ(), "PASSWORD="+password, "PYTHONPATH="+*clients+"/python", "NODE_PATH="+*clients+"/node_modules")
 		out, err := cmd.CombinedOutput()
 		if err != nil {
@@ -78,7 +79,7 @@ func (p *process) browse(address string, told <-chan string) string {
 	authority, err := x509.ParseCertificate(block.Bytes)
 	must(p, err)
 	key := sha256.Sum256(authority.RawSubjectPublicKeyInfo)
-	cmd := exec.Command("chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--no-proxy-server",
+	cmd := exec.Command(programtest.Find(p, "chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking", "--no-proxy-server",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--user-data-dir="+p.TempDir(),
 		"--ignore-certificate-errors-spki-list="+base64.StdEncoding.EncodeToString(key[:]), address)
 	browser, err := launcher.StartCommand("chromium", os.DevNull, cmd)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // ownNetwork is set for a test that runs again in a network namespace of its own.
@@ -20,6 +21,7 @@ const ownNetwork = "SPACEGRID_TEST_OWN_NETWORK"
 // release. A closed grid refuses that name, even with a token.
 func TestRebinding(t *testing.T) {
 	old, now := place(t), place(t)
+	programtest.Need(t, "ip")
 	if os.Getenv(ownNetwork) == "" {
 		again := exec.Command("unshare", "--map-root-user", "--net", os.Args[0],
 			"-test.v", "-test.run=^TestRebinding$", "-closed", "-released", *released)

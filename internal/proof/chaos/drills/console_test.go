@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 var shots = flag.String("shots", "", "folder for pictures of the console")
@@ -90,6 +91,10 @@ func busyShop(t *testing.T) *stage {
 
 // browse runs a script of the folder browser, and adds the figures that it prints.
 func (s *stage) browse(script string, all map[string]any) {
+	programtest.Need(s.t, "node")
+	if os.Getenv("CHROMIUM") == "" {
+		programtest.Need(s.t, "chromium")
+	}
 	c := exec.CommandContext(s.t.Context(), "node", "browser/"+script)
 	c.Env = append(os.Environ(), "CONSOLE="+s.url(0, "/"), "SPACEGRID_ADDR="+s.Member(0).Addr(), "SHOTS="+*shots, "ALLOW_NOBODY="+allowNobody)
 	for _, m := range s.All() {

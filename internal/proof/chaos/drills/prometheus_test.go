@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/status/monitoring"
 )
 
@@ -85,7 +86,7 @@ func (s *stage) prometheus(every string) scraper {
 	config := s.write("prometheus.yml", fmt.Appendf(nil, `{global: {scrape_interval: %s, evaluation_interval: %[1]s}, rule_files: [%q],
   scrape_configs: [{job_name: spacegrid, static_configs: [{targets: [%s]}]}]}`, every, s.published("alerts.yml"), strings.Join(targets, ",")))
 	p := scraper{s, s.free(1)[0]}
-	s.beside("prometheus", "prometheus", "--config.file", config, "--web.listen-address", p.addr, "--storage.tsdb.path", filepath.Join(s.Folder(), "series"))
+	s.beside("prometheus", programtest.Find(s.t, "prometheus"), "--config.file", config, "--web.listen-address", p.addr, "--storage.tsdb.path", filepath.Join(s.Folder(), "series"))
 	p.awaitData(time.Minute, "spacegrid_alarm")
 	return p
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
@@ -83,8 +85,9 @@ func (s *stage) must(err error) {
 	labtest.Must(s.t, err)
 }
 
-// need skips the test for a reason, if there is one.
-func (s *stage) need(whyNot string) {
+// need skips the test if it lacks a program, or for a reason, if there is one.
+func (s *stage) need(whyNot string, programs ...string) {
+	programtest.Need(s.t, programs...)
 	if whyNot != "" {
 		s.t.Skip(whyNot)
 	}
@@ -190,10 +193,7 @@ func (s *stage) trickle() {
 // shop returns three members whose space orders goes to PostgreSQL, which refuses orders without
 // a buyer. $SHOP_DSN leads there.
 func shop(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
-	db, err := pgtest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := postgrestest.Start(t)
 	t.Cleanup(func() { db.Close() })
 	t.Setenv("SHOP_DSN", db.DSN("postgres"))
 	s := start(t, 3, flags...)
@@ -207,10 +207,7 @@ func shop(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
 
 // stock returns three members whose reader stock follows a table of that name. $SHOP_DSN leads there.
 func stock(t *testing.T, flags ...string) (*stage, *pgtest.Server) {
-	db, err := pgtest.Start("wal_level = logical")
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := postgrestest.Start(t, "wal_level = logical")
 	t.Cleanup(func() { db.Close() })
 	t.Setenv("SHOP_DSN", db.DSN("postgres"))
 	s := start(t, 3, flags...)

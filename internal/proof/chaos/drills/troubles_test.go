@@ -111,7 +111,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	},
 	"member-unreachable": func(t *testing.T) trouble {
 		s := start(t, 3)
-		s.need(s.Rights().Network) // the filter is one of the lab's own network
+		s.need(s.Rights().Network, "ip", "nft") // the filter is one of the lab's own network
 		s.run(fmt.Sprintf(`nft 'add table inet drill; add chain inet drill arrive { type filter hook input priority 0; }; `+
 			`add rule inet drill arrive ip daddr %s tcp dport %d reject with tcp reset'`, s.Member(1).IP(), lab.PortPeer))
 		return trouble{s, "member m2", func() { s.run("nft delete table inet drill") }}
@@ -149,7 +149,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	"certificate-trouble": expiring,
 	"move-blocked": func(t *testing.T) trouble {
 		s := plan(t, 2, "--groups", "1", "--copies", "1")
-		s.need(s.Rights().Disk)
+		s.need(s.Rights().Disk, "ip", "mkfs.ext4", "mount")
 		s.must(s.StartAll())
 		s.must(s.AwaitReady(t.Context()))
 		s.fill(80, 1<<19)
@@ -280,7 +280,7 @@ func withSite(t *testing.T, flags string) (s *stage, dir string) {
 // that must not lift it over the alarm's threshold.
 func crowded(t *testing.T, left uint64) trouble {
 	s := start(t, 3)
-	s.need(s.Rights().Disk)
+	s.need(s.Rights().Disk, "ip", "mkfs.ext4", "mount")
 	return s.crowd(s.Member(1), left)
 }
 
@@ -312,7 +312,7 @@ func impatientClients(t *testing.T) trouble {
 // slowDisk delays the syncs of a follower.
 func slowDisk(t *testing.T, by time.Duration) trouble {
 	s := start(t, 3, "--groups", "1")
-	s.need(s.Rights().Trace)
+	s.need(s.Rights().Trace, "strace")
 	v, err := s.view(0)
 	s.must(err)
 	m := s.Member(1)

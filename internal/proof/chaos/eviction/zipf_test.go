@@ -23,6 +23,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -226,7 +227,7 @@ func runValkey(t *testing.T, policy string, keys int, load []round) (measured ta
 	labtest.Must(t, err)
 	host, port, _ := net.SplitHostPort(addresses[0])
 	p, err := process.Start("valkey", filepath.Join(t.TempDir(), "log"), nil,
-		"valkey-server", "--bind", host, "--port", port, "--dir", t.TempDir(), "--logfile", "log", "--save", "", "--maxmemory-policy", policy)
+		programtest.Find(t, "valkey-server"), "--bind", host, "--port", port, "--dir", t.TempDir(), "--logfile", "log", "--save", "", "--maxmemory-policy", policy)
 	labtest.Must(t, err)
 	defer p.Kill()
 	valkey := connect(t, addresses[0], 0)

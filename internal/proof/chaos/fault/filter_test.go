@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // A filter says what it is about as nft wants it said, one line for each rule.
@@ -65,6 +66,7 @@ func reach(l *lab.Lab, cut []link, m *lab.Member) []string {
 // Cuts have the shapes that they are named for, whoever is drawn.
 func TestCutShapes(t *testing.T) {
 	labs := planned(t)
+	programtest.Need(t, "ip", "nft")
 	if why := labs[0].Rights().Network; why != "" {
 		t.Skipf("members have no addresses of their own: %s", why)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 func TestMain(m *testing.M) { labtest.Main(m) }
@@ -138,6 +139,7 @@ func TestMemberWithAnotherProgram(t *testing.T) {
 // Every connection leaves from the address of who made it: a member's from that of
 // the member, a client's from that of the client. There is no other traffic.
 func everybodyHasAnAddress(t *testing.T, l *lab.Lab) {
+	programtest.Need(t, "ip", "nft")
 	if why := l.Rights().Network; why != "" {
 		t.Skipf("no addresses of their own: %s", why)
 	}
@@ -199,6 +201,7 @@ func kernelAddr(t *testing.T, s string) netip.AddrPort {
 // Every member has a file system, which its folder is on, and which can be mounted
 // again only when nobody uses it.
 func everybodyHasADisk(t *testing.T, l *lab.Lab) {
+	programtest.Need(t, "ip", "mkfs.ext4", "mount")
 	if why := l.Rights().Disk; why != "" {
 		t.Skipf("no disks of their own: %s", why)
 	}

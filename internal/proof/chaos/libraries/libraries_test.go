@@ -17,6 +17,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -129,7 +130,7 @@ func startServers(t *testing.T) (l *lab.Lab, addresses []string) {
 		addresses, err := lab.FreePorts(t.Context(), 1)
 		must(t, err)
 		host, port, _ := net.SplitHostPort(addresses[0])
-		start(t, "redis", nil, "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir(), "--logfile", "log")
+		start(t, "redis", nil, programtest.Find(t, "redis-server"), "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir(), "--logfile", "log")
 		must(t, lab.Poll(t.Context(), roundTime, "redis-server listens", func(context.Context) error {
 			c, err := net.Dial("tcp", addresses[0])
 			if err == nil {

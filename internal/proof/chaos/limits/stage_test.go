@@ -22,6 +22,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
@@ -57,6 +58,9 @@ func start(t *testing.T, members int, diskBytes int64) *stage {
 	t.Helper()
 	if !*enabled {
 		t.Skip("it takes -limits")
+	}
+	if diskBytes > 0 {
+		programtest.Need(t, "ip", "mkfs.ext4", "mount")
 	}
 	l := labtest.Open(t, lab.Config{Members: members, Doors: true, DiskBytes: diskBytes, Flags: []string{"--max-memory", strconv.Itoa(maxMemory())}})
 	if why := l.Rights().Disk; diskBytes > 0 && why != "" {

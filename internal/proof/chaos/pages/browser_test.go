@@ -24,6 +24,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
@@ -113,6 +114,10 @@ type session struct {
 func TestTwoBuyers(t *testing.T) {
 	if *oldBuild == "" {
 		t.Skip("it takes -old and -new")
+	}
+	programtest.Need(t, "node")
+	if os.Getenv("CHROMIUM") == "" {
+		programtest.Need(t, "chromium")
 	}
 	old, next := *oldBuild, *newBuild
 	ctx, dir := t.Context(), t.TempDir()

@@ -22,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -38,9 +39,9 @@ var (
 	scale  = flag.Int("readers.scale", 1, "pgbench's scale factor")
 
 	pgbenchTables = []string{"pgbench_accounts", "pgbench_branches", "pgbench_tellers"}
-	postgres      = pgtest.Shared{Settings: []string{"wal_level = logical", "shared_preload_libraries = pg_stat_statements"}}
+	postgres      = postgrestest.Shared{Settings: []string{"wal_level = logical", "shared_preload_libraries = pg_stat_statements"}}
 	// killable recovers from a kill without syncing every file, which takes long on a busy disk.
-	killable = pgtest.Shared{Settings: []string{"fsync = off"}}
+	killable = postgrestest.Shared{Settings: []string{"fsync = off"}}
 )
 
 func TestMain(m *testing.M) {
@@ -62,7 +63,7 @@ type rig struct {
 
 func newRig(tb testing.TB) *rig { return newRigOn(tb, &postgres) }
 
-func newRigOn(tb testing.TB, server *pgtest.Shared) *rig {
+func newRigOn(tb testing.TB, server *postgrestest.Shared) *rig {
 	r := &rig{TB: tb, server: server.Server(tb)}
 	r.dsn = r.server.NewDatabase(tb)
 	return r

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/pumpfaults"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
 
 var (
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) { labtest.Main(m) }
 // order of its key, after everything that can happen to a sink and to its feeders.
 // Each store ends in one line of JSON.
 func TestPumpFaults(t *testing.T) {
+	postgrestest.Need(t)
 	asked := *rate
 	if testing.Short() { // as with the race detector, which leaves a busy machine no power for a burst
 		asked /= 2

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -51,9 +51,7 @@ type transition struct {
 }
 
 func startModel(t *testing.T) *model {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("SKIPPED: redis-server is not installed, so nothing is compared with it")
-	}
+	programtest.Need(t, "redis-server")
 	addresses, err := lab.FreePorts(t.Context(), 1)
 	must(t, err)
 	host, port, _ := net.SplitHostPort(addresses[0])

@@ -28,6 +28,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
@@ -99,7 +101,7 @@ type stage struct {
 }
 
 func newStage(t *testing.T) *stage {
-	s := &stage{postgres: value(pgtest.Start())(t), roots: x509.NewCertPool()}
+	s := &stage{postgres: postgrestest.Start(t), roots: x509.NewCertPool()}
 	t.Cleanup(func() { must(t, s.postgres.Close()) })
 	s.lab = labtest.Open(t, lab.Config{
 		Members: 3, Groups: 3, DiskBytes: -1, Command: []string{"chaos", chaos.MemberCommand},
@@ -238,6 +240,7 @@ func (s *stage) beginMove(t *testing.T, p int) (finish func()) {
 }
 
 func (s *stage) needNetwork(t *testing.T) {
+	programtest.Need(t, "ip", "nft")
 	if why := s.lab.Rights().Network; why != "" {
 		t.Skipf("links cannot be cut: %s", why)
 	}

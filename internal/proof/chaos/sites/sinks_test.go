@@ -19,8 +19,9 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
-	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 const (
@@ -51,8 +52,7 @@ log.index.size.max.bytes=65536
 
 // startPostgres returns a connection to an empty database, and its connection string.
 func startPostgres(t testing.TB) (*pgx.Conn, string) {
-	server, err := pgtest.Start()
-	must(t, err)
+	server := postgrestest.Start(t)
 	t.Cleanup(func() { must(t, server.Close()) })
 	dsn := server.NewDatabase(t)
 	conn, err := pgx.Connect(t.Context(), dsn)
@@ -133,6 +133,7 @@ func java(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 func (s *stage) addTopic() *topic {
+	programtest.Kafka(s, kafkaJars)
 	addrs, err := lab.FreePorts(s.Context(), 2)
 	must(s, err)
 	dir := s.TempDir()

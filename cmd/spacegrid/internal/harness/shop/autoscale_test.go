@@ -31,6 +31,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -88,8 +89,7 @@ func TestAutoscale(t *testing.T) {
 
 // scaleUpAndDown is 3 → 20 → 3, with PostgreSQL behind the grid.
 func scaleUpAndDown(t *testing.T, base setup) {
-	db, err := pgtest.Start()
-	must(t, err)
+	db := postgrestest.Start(t)
 	t.Cleanup(func() { must(t, db.Close()) })
 	base.env = []string{"DSN=" + db.DSN("postgres")}
 	low, high := quietRate, peakRate
