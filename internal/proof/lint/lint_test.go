@@ -71,7 +71,7 @@ func TestRules(t *testing.T) {
 
 // No rule is there without a tree that breaks it.
 func TestEveryRuleIsProved(t *testing.T) {
-	proved := map[string]bool{"file-length": true} // by TestFileLength: its tree would be too long to read
+	proved := map[string]bool{"file-length": true, "compile-once": true} // by their own tests: their trees would be too long to read
 	archives, err := filepath.Glob("testdata/*.txtar")
 	if err != nil {
 		t.Fatal(err)

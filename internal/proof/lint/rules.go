@@ -35,6 +35,7 @@ func Rules() []Rule {
 		{"layers", "A package imports only its own layer and those below it.", checkLayers},
 		{"owners", "A third-party library is imported only by the packages that own it.", checkOwners},
 		{"test-support", "Test support is not linked into the product.", checkTestSupport},
+		{"compile-once", "Tests do not make the go command compile the engine again.", checkCompileOnce},
 		{"pure", "The core has no goroutine, clock, randomness, I/O, log or lock.", checkPure},
 		{"partition-readers", "Only listed files of grid/cluster read a partition, because they must wait for its log.", checkPartitionReaders},
 		{"init", "No package runs code by being imported.", checkInit},

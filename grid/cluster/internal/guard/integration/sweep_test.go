@@ -1,4 +1,4 @@
-package guard_test
+package integration_test
 
 import (
 	"context"
@@ -50,10 +50,10 @@ func TestSweepHasEveryRow(t *testing.T) {
 		files, pattern string
 		table          map[string]access.Right
 	}{
-		{"../../../internal/control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
-		{"../../../internal/assembly/operate.go", `\tDo\w+ += "(\w+)"`, guard.OperateRights},
-		{"../../../internal/readers/manager.go", `\tDo\w+ += "([\w-]+)"`, guard.OperateRights},
-		{"../../inspect*.go", `\n\tcase "(\w+)":`, guard.InspectRights},
+		{"../../../../internal/control/*.go", `func \(\w* ?\*(\w+)\) kind\(\)`, guard.ControlRights},
+		{"../../../../internal/assembly/operate.go", `\tDo\w+ += "(\w+)"`, guard.OperateRights},
+		{"../../../../internal/readers/manager.go", `\tDo\w+ += "([\w-]+)"`, guard.OperateRights},
+		{"../../../inspect*.go", `\n\tcase "(\w+)":`, guard.InspectRights},
 	} {
 		files, _ := filepath.Glob(x.files)
 		found := 0
@@ -176,7 +176,7 @@ func TestSweepOfViews(t *testing.T) {
 		}
 		conn.Close()
 	}
-	text, err := os.ReadFile("../../../internal/view/codec.go")
+	text, err := os.ReadFile("../../../../internal/view/codec.go")
 	must(t, err)
 	if kinds := regexp.MustCompile(`request\w+ +requestKind = `).FindAll(text, -1); len(kinds) != len(tried) {
 		t.Errorf("%d kinds of requests are tried, of %q", len(tried), kinds)
@@ -194,7 +194,7 @@ func (s *sweep) purposes(dial wire.Dialer, addr string) {
 
 // kinds tries the requests and streams that are no method of a Service. That includes CallPositions,
 // which is for members only. TestSweepOfViews has the requests of views, and
-// dispatch.TestSweepOfServices those about services.
+// TestSweepOfServices in internal/service/dispatch those about services.
 func (s *sweep) kinds(conn *wire.Conn) {
 	served := func(err error) bool {
 		return !access.Refused(rpc.FromWire(err)) && !strings.HasPrefix(fmt.Sprint(err), "unknown ")

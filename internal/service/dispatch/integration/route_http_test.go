@@ -1,4 +1,4 @@
-package dispatch_test
+package integration_test
 
 import (
 	"bufio"

@@ -7,6 +7,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
+// This file is for the test of rights in the directory integration, which sends every kind of request.
+
 // Rights has what each kind of request takes. The other kinds are for members.
 // The list of handlers has only the units that its user may call.
 var Rights = map[kind]access.Right{

@@ -1,4 +1,4 @@
-package guard_test
+package integration_test
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package view_test
+package integration_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package declared_test
+package integration_test
 
 import (
 	"bytes"

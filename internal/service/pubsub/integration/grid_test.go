@@ -1,4 +1,4 @@
-package pubsub_test
+package integration_test
 
 import (
 	"context"
