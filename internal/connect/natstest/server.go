@@ -34,7 +34,15 @@ var Build = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return run(filepath.Join(filepath.Dir(mod), "internal", "connect", "natstest", "server"), "tool", "-n", "nats-server")
+	// Unlike go tool, go run follows GOFLAGS, and so reuses the standard library that the tests were built with.
+	// The first call puts the program into the build cache, and the second prints its path there.
+	dir := filepath.Join(filepath.Dir(mod), "internal", "connect", "natstest", "server")
+	args := []string{"run", "-exec", "echo", "github.com/nats-io/nats-server/v2"}
+	_, err = run(dir, args...)
+	if err != nil {
+		return "", err
+	}
+	return run(dir, args...)
 })
 
 // Server is a nats-server with JetStream on the loopback interface. It ends with its test.

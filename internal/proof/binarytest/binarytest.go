@@ -1,6 +1,6 @@
 // Package binarytest gives tests the spacegrid command. Linking it takes long, so make does that once
 // and names the result in $SPACEGRID_LAB_BINARY. Without that variable the command is built from this
-// tree, with the environment's settings.
+// tree, with the environment's settings, and the build cache keeps it for the next package.
 //
 // The test cache ignores files outside the module. Use -count=1 if the variable names such a file.
 package binarytest
@@ -23,7 +23,7 @@ const Env = "SPACEGRID_LAB_BINARY"
 
 const command = "github.com/spacegrid/spacegrid/cmd/spacegrid"
 
-// Path returns the path of the command. Unless Env is set, as it is inside Share, every call builds it.
+// Path returns the path of the command. Unless Env is set, as it is inside Share, every call makes a copy.
 func Path(tb testing.TB) string {
 	tb.Helper()
 	path := os.Getenv(Env)
@@ -66,8 +66,11 @@ func Share(run func() int) int {
 
 func build(ctx context.Context, dir string) (string, error) {
 	path := filepath.Join(dir, "spacegrid")
+	// Unlike go build, go run keeps the linked program in the build cache, so all test packages share one
+	// link with each other and with the demo. With -exec, it runs "cp PROGRAM path" instead of the program.
 	//nolint:gosec // our own program, to a directory of our own
-	if out, err := exec.CommandContext(ctx, "go", "build", "-o", path, command).CombinedOutput(); err != nil {
+	out, err := exec.CommandContext(ctx, "go", "run", "-exec", "cp", command, path).CombinedOutput()
+	if err != nil {
 		return "", fmt.Errorf("binarytest: build the command: %w: %s", err, out)
 	}
 	return path, nil
