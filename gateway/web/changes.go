@@ -69,7 +69,7 @@ func (s *Server) changeEntry(w http.ResponseWriter, r *http.Request) error {
 				return err
 			}
 		}
-		if r.URL.Query().Get("create") == "1" {
+		if queryFlag(r, "create") {
 			op.Flags |= space.FlagCreate
 			if op.Kind = space.KindBytes; op.Mutations[0].Field != "" {
 				op.Kind = space.KindFields

@@ -159,7 +159,7 @@ func readValue(def *space.Definition, r *http.Request) (space.Kind, []byte, erro
 // answer is the entry removed, and none is an error.
 func (s *Server) deleteEntry(w http.ResponseWriter, r *http.Request) error {
 	op := space.Op{Code: space.OpTake}
-	give := r.URL.Query().Get("return") == "1"
+	give := queryFlag(r, "return")
 	if give {
 		op.Flags = space.FlagReturn
 	}

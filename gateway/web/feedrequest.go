@@ -73,13 +73,15 @@ func (req *feedRequest) query(r *http.Request) (err error) {
 		case "wait":
 			req.Wait = last
 		case "before":
-			req.Before = last == "1"
+			req.Before, _ = parseFlag(last)
 		case "claims":
-			req.Claims = last == "1"
+			req.Claims, _ = parseFlag(last)
 		case "elements":
-			req.Elements = last == "1" || last == "true"
+			req.Elements, _ = parseFlag(last)
 		case "consistent":
-			if req.Consistent, err = strconv.ParseBool(last); err != nil {
+			var valid bool
+			req.Consistent, valid = parseFlag(last)
+			if !valid {
 				return invalid(fmt.Sprintf("consistent is %q", last), "write consistent=1")
 			}
 		default:

@@ -192,7 +192,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) error {
 	if m.WaitMS != 0 {
 		return invalid("a query does not wait", "read, take and claim do")
 	}
-	if r.URL.Query().Get("stream") == "1" || strings.Contains(r.Header.Get("Accept"), typeLines) {
+	if queryFlag(r, "stream") || strings.Contains(r.Header.Get("Accept"), typeLines) {
 		return s.streamQuery(w, r, m, f)
 	}
 	ctx, cancel := s.withTimeout(r.Context(), s.limits.RequestTimeout)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -49,7 +48,7 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if err := call.KeepDecimals(r.Context(), s.grid, in.Request); err != nil {
 		return err
 	}
-	if each, _ := strconv.ParseBool(r.URL.Query().Get("each")); each {
+	if queryFlag(r, "each") {
 		return call.Explain(r.Context(), s.grid, s.scatterEach(w, r, key, call.Request))
 	}
 	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) { return s.call(r, key, call.Request) })
@@ -96,7 +95,7 @@ func unquoted(id string) string {
 // the units of the whole grid, unless too few members answer.
 func (s *Server) listUnits(w http.ResponseWriter, r *http.Request) error {
 	answer := map[string]any{"functions": s.grid.Host().Status()}
-	if all, _ := strconv.ParseBool(r.URL.Query().Get("all")); all {
+	if queryFlag(r, "all") {
 		if signals, err := unitload.All(r.Context(), s.grid); err == nil {
 			answer["units"] = append([]string{}, slices.Sorted(maps.Keys(signals))...)
 		}
