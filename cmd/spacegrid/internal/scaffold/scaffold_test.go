@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -67,6 +68,7 @@ func TestCreate(t *testing.T) {
 	if err != nil || !bytes.Contains(out, []byte("example.com/my-shop.test")) {
 		t.Errorf("%s, %v", out, err)
 	}
+	checkSharesPackages(t, dir, clone.Clone)
 	files, err := os.ReadDir(starterName)
 	if err != nil {
 		t.Fatal(err)
@@ -78,6 +80,25 @@ func TestCreate(t *testing.T) {
 	}
 	if err := Create(t.Context(), dir, clone); err == nil || !strings.Contains(err.Error(), "is not empty") {
 		t.Errorf("a second time: %v", err)
+	}
+}
+
+// checkSharesPackages checks that an application finds its dependencies in the build cache once the command has been
+// built. Apart from flags, the cache key of a package has its directory, files and imports, and its module's Go version.
+func checkSharesPackages(t *testing.T, application, clone string) {
+	t.Helper()
+	packages := func(dir, main string) []string {
+		const format = `{{if and .DepOnly .Module}}{{.ImportPath}} in {{.Dir}}, go {{.Module.GoVersion}}{{end}}`
+		out, err := gotool.Run(t.Context(), dir, []string{"GOWORK=off"}, "list", "-buildvcs=false", "-deps", "-f", format, main)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(strings.TrimSpace(string(out)), "\n")
+	}
+	compiled := packages(clone, "./cmd/spacegrid")
+	others := slices.DeleteFunc(packages(application, "."), func(pkg string) bool { return slices.Contains(compiled, pkg) })
+	if len(others) != 1 || !strings.HasPrefix(others[0], Module+"/member in ") {
+		t.Errorf("beyond the packages of the command, the application compiles %q, want only member", others)
 	}
 }
 
