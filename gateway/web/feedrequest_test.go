@@ -12,7 +12,7 @@ func TestFeedFlags(t *testing.T) {
 	for _, name := range []string{"before", "claims", "elements", "consistent"} {
 		for value, want := range map[string]bool{"1": true, "true": true, "0": false, "false": false, "no": false, "0&" + name + "=true": true} {
 			var req feedRequest
-			err := req.query(httptest.NewRequest(http.MethodGet, "/v1/changes?"+name+"="+value, nil))
+			err := req.query(httptest.NewRequest(http.MethodGet, "/v1/changes?"+name+"="+value, http.NoBody))
 			got := map[string]bool{"before": req.Before, "claims": req.Claims, "elements": req.Elements, "consistent": req.Consistent}[name]
 			refused := name == "consistent" && value == "no"
 			if got != want || (err != nil) != refused {
