@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/geo"
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/internal/encoding/longdouble"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -37,7 +38,7 @@ func geoCommands() commandSet {
 			"geoadd":               onStructure(parseGeoAdd),
 			"geodist":              onStructure(parseGeoDist),
 			"geohash":              positionsOf((*Writer).Null, func(w *Writer, p geo.Point) { w.BulkString(p.Geohash()) }),
-			"geopos":               positionsOf((*Writer).NullArray, (*Writer).point),
+			"geopos":               positionsOf((*Writer).NullArray, writePoint),
 			"georadius":            transactional(geoForm{centre: centreAtPoint, mayStore: true}.run),
 			"georadius_ro":         transactional(geoForm{centre: centreAtPoint}.run),
 			"georadiusbymember":    transactional(geoForm{centre: centreAtMember, mayStore: true}.run),
@@ -70,20 +71,16 @@ func (a *argReader) unit() float64 {
 	return metres
 }
 
-// point writes a longitude and a latitude, with 17 decimal places as Redis does.
-func (w *Writer) point(p geo.Point) {
+// writePoint writes a longitude and a latitude, with 17 decimal places as Redis does.
+func writePoint(w *Writer, p geo.Point) {
 	w.Array(2)
 	for _, degrees := range [...]float64{p.Longitude, p.Latitude} {
-		if text := longdouble.AppendFloat(nil, degrees); w.proto == 3 {
-			w.line(',', string(text))
-		} else {
-			w.Bulk(text)
-		}
+		protocol.WriteDoubleText(w, longdouble.AppendFloat(nil, degrees))
 	}
 }
 
-// distance writes a distance, which is a string in both protocols.
-func (w *Writer) distance(d float64) { w.BulkString(strconv.FormatFloat(d, 'f', 4, 64)) }
+// writeDistance writes a distance, which is a string in both protocols.
+func writeDistance(w *Writer, d float64) { w.BulkString(strconv.FormatFloat(d, 'f', 4, 64)) }
 
 func pointOf(x structure.Element) geo.Point { return geo.PointOf(structure.ScoreOf(x.Value)) }
 
@@ -119,7 +116,7 @@ func parseGeoDist(a *argReader) elementCommand {
 			cs.out.Null()
 			return
 		}
-		cs.out.distance(geo.Distance(pointOf(r.Elements[0]), pointOf(r.Elements[1])) / unit)
+		writeDistance(cs.out, geo.Distance(pointOf(r.Elements[0]), pointOf(r.Elements[1]))/unit)
 	}}
 }
 

@@ -294,13 +294,13 @@ func (s *geoSearch) reply(matches []geoMatch) {
 			out.Array(1 + details)
 		}
 		if out.Bulk(m.ID); s.withDistance {
-			out.distance(m.distance)
+			writeDistance(out, m.distance)
 		}
 		if s.withHash {
 			out.Int(geo.Hash(structure.ScoreOf(m.Value)))
 		}
 		if s.withPoint {
-			out.point(pointOf(m.Element))
+			writePoint(out, pointOf(m.Element))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/slowlog"
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -135,7 +136,7 @@ func seesArguments(who *access.Who, need requiredRight, spec *Spec, c Command, d
 }
 
 func (m *monitorClient) send(line []byte) {
-	m.session.pushes.add(push{len(line) + monitorLineOverhead, func(w *Writer) { w.pushStatus(line) }})
+	m.session.pushes.add(push{len(line) + monitorLineOverhead, func(w *Writer) { protocol.PushStatus(w, line) }})
 }
 
 func monitorHead(at time.Time, db int, client string) []byte {

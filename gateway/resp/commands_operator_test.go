@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -164,7 +165,7 @@ func TestClientReplyAgainstRedis(t *testing.T) {
 // Messages arrive while replies are off, and a transaction cannot turn replies off.
 func TestPushesWithoutReplies(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
-		p, large := portOf(t, c.Member(0))(), strings.Repeat("x", 2*writerFlush)
+		p, large := portOf(t, c.Member(0))(), strings.Repeat("x", 2*protocol.WriterFlush)
 		p.expect("HELLO 3;MULTI;CLIENT REPLY OFF;EXEC", `.*;\[-ERR CLIENT REPLY cannot change the mode inside MULTI.*`)
 		send(t, p, "CLIENT REPLY OFF\r\nSUBSCRIBE c\r\n")
 		accesstest.Must(t, p.send("PUBLISH", "c", large))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -61,7 +62,7 @@ func (cs *connState) replyExec(commands []Command, x *txnReplies, err error) {
 	start := 0
 	for i, end := range x.ends {
 		if end > start {
-			if cs.out.encoded(x.encoded[start:end]); x.encoded[start] == '-' {
+			if protocol.WriteEncoded(cs.out, x.encoded[start:end]); x.encoded[start] == '-' {
 				cs.commands.commandStats.Fail(cs.commands.statsID(commands[i]))
 			}
 		} else {
@@ -93,7 +94,7 @@ func (cs *connState) replyOne(x *txnReplies, err error) {
 		cs.replyTxnError(err)
 		return
 	}
-	cs.out.encoded(x.encoded)
+	protocol.WriteEncoded(cs.out, x.encoded)
 }
 
 // replyTxnError replies for a transaction that was aborted or whose outcome is unknown.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
@@ -192,7 +193,7 @@ func (f moveForm) standalone(cs *connState, c Command) {
 		cs.error(refusal)
 	case f.blocks:
 		if cs.await(c, c.Args[1:2], timeout, m) {
-			cs.out.encoded(m.reply)
+			protocol.WriteEncoded(cs.out, m.reply)
 		}
 	default:
 		cs.execOneOnOverlay(c)

@@ -1,5 +1,7 @@
 package resp
 
+import "github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
+
 // CLIENT REPLY. Replies are made and counted as always, and the Writer discards them. Pushes still arrive.
 
 // replyMode says which replies a connection gets.
@@ -47,7 +49,7 @@ func queuedClientReply(cs *connState, c Command) {
 // setReplies changes the mode. No reply may be pending.
 func (cs *connState) setReplies(mode replyMode) {
 	cs.replies = mode
-	cs.out.setMuted(mode != repliesOn)
+	protocol.SetMuted(cs.out, mode != repliesOn)
 }
 
 // advanceSkip is called after each command while one is to be skipped.

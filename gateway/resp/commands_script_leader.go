@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -63,7 +64,7 @@ func evalStandalone(cs *connState, c Command) {
 		cs.commands.transactions.Leader.Add(1)
 		cs.noteDeclaredKeys(c)
 		cs.afterCommit(x)
-		cs.out.encoded(x.encoded)
+		protocol.WriteEncoded(cs.out, x.encoded)
 	}
 }
 

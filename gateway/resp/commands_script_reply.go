@@ -155,7 +155,7 @@ func writeScalarTable(out *Writer, t *lua.Table) bool {
 	} else if text, ok := t.Get(fieldStatus).(lua.String); ok {
 		out.Status(string(text))
 	} else if n, ok := t.Get(fieldDouble).(lua.Number); ok {
-		out.score(float64(n))
+		writeScoreNumber(out, float64(n))
 	} else if digits, ok := t.Get(fieldBigNumber).(lua.String); ok {
 		out.BigNumber(string(digits))
 	} else if verbatim, ok := t.Get(fieldVerbatim).(*lua.Table); ok {

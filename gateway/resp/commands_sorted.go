@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -44,24 +45,20 @@ func sortedSetActions() map[string]commandAction {
 func appendScore(dst []byte, f float64) []byte {
 	switch {
 	case math.IsInf(f, 0), math.IsNaN(f):
-		return appendDouble(dst, f)
+		return protocol.AppendDouble(dst, f)
 	case f == math.Trunc(f) && math.Abs(f) <= 1<<53:
 		return strconv.AppendInt(dst, int64(f), 10)
 	}
 	return strconv.AppendFloat(dst, f, 'g', 17, 64)
 }
 
-// score is Double in the format of appendScore.
-func (w *Writer) score(f float64) {
+// writeScoreNumber is Writer.Double in the format of appendScore.
+func writeScoreNumber(w *Writer, f float64) {
 	var digits [32]byte
-	if text := appendScore(digits[:0], f); w.proto == 3 {
-		w.line(',', string(text))
-	} else {
-		w.Bulk(text)
-	}
+	protocol.WriteDoubleText(w, appendScore(digits[:0], f))
 }
 
-func (cs *connState) writeScore(value []byte) { cs.out.score(structure.ScoreOf(value)) }
+func (cs *connState) writeScore(value []byte) { writeScoreNumber(cs.out, structure.ScoreOf(value)) }
 
 // writeScored writes members with their scores, as an array of pairs or as a flat one.
 func (cs *connState) writeScored(elements []structure.Element, pairs bool) {

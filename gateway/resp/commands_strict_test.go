@@ -205,7 +205,7 @@ func TestManyChangesOfLargeValues(t *testing.T) {
 		}
 		for _, line := range []string{bits.String(), "MULTI;" + bits.String() + "EXEC;", "MULTI;MSET a 1 c 1;" + bits.String() + "EXEC;"} {
 			p.ask("DEL b;SETBIT b 8000000 1")
-			if _, bytes := spent(func() { p.expect(line+"BITCOUNT b", "[^-]*;201") }); bytes > 100<<20 {
+			if bytes := allocatedBy(func() { p.expect(line+"BITCOUNT b", "[^-]*;201") }); bytes > 100<<20 {
 				t.Errorf("%.20s: %d bytes were allocated, as if each change had copied the value", line, bytes)
 			}
 		}

@@ -3,6 +3,7 @@ package resp
 import (
 	"slices"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
@@ -84,7 +85,7 @@ func subscribing(kind pubsub.Kind) commandAction {
 			cs.confirm("subscribe", kind, &t.Name)
 		}
 		cs.settleSubscriptions()
-		cs.out.made++
+		protocol.CountReply(cs.out)
 	})}
 }
 
@@ -140,7 +141,7 @@ func unsubscribing(kind pubsub.Kind) commandAction {
 			cs.confirm("unsubscribe", kind, nil)
 		}
 		cs.settleSubscriptions()
-		cs.out.made++
+		protocol.CountReply(cs.out)
 	}}
 }
 

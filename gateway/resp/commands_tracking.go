@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -135,7 +136,7 @@ func (cs *connState) startTracking(o trackingOptions) (refusal string) {
 		}
 		o.prefixes = slices.Compact(slices.Sorted(slices.Values(append(o.prefixes, t.prefixes...))))
 		t.trackingOptions, t.who = o, cs.login.who
-		if cs.out.open > 0 {
+		if protocol.InReply(cs.out) {
 			t.send(nil) // inside MULTI it runs last, so the transaction's reads are not tracked
 		}
 	})
@@ -180,7 +181,7 @@ func clientCaching(cs *connState, c Command) {
 	case !yes && !no:
 		cs.error(textSyntax)
 	default:
-		t.markNext = cs.out.open == 0 // inside MULTI, trackCommand has seen to it
+		t.markNext = !protocol.InReply(cs.out) // inside MULTI, trackCommand has seen to it
 		cs.out.OK()
 	}
 }

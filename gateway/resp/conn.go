@@ -8,6 +8,8 @@ import (
 	"net"
 	"runtime/debug"
 	"time"
+
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 )
 
 const (
@@ -208,7 +210,7 @@ func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 		return authDeadline, c.authBy
 	case c.reader.Partial():
 		return stallDeadline, time.Now().Add(config.StallTimeout)
-	case c.reader.Held() > readerMinBuffer || c.session.Out.Held() > writerKeep:
+	case c.reader.Held() > protocol.ReaderMinBuffer || c.session.Out.Held() > protocol.WriterKeep:
 		return trimDeadline, time.Now().Add(connTrimAfter)
 	case config.IdleTimeout > 0 && !c.session.client.subscribed() && !c.session.client.monitoring:
 		return idleDeadline, time.Now().Add(config.IdleTimeout)
@@ -220,15 +222,15 @@ func (c *conn) nextDeadline() (deadlineReason, time.Time) {
 // speaks RESP, and logs foreign protocols and handler bugs.
 func (c *conn) reportClose(err error) {
 	log := c.server.config.Logger
-	protocol, ok := errors.AsType[*ProtocolError](err)
+	fault, ok := errors.AsType[*ProtocolError](err)
 	switch {
-	case ok && protocol.Kind == ForeignProtocol:
+	case ok && fault.Kind == ForeignProtocol:
 		c.server.stats.protocolErrors.Add(1)
 		log.Warn("a client of another protocol was cut", "client", c.session.ID(), "remote", c.net.RemoteAddr(), "error", err)
 	case ok:
 		c.server.stats.protocolErrors.Add(1)
 		c.pushes.hold()
-		c.session.Out.Error(protocol.Reply)
+		c.session.Out.Error(fault.Reply)
 		if c.session.Out.Flush() == nil {
 			c.linger()
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 )
 
 // connReadAhead limits the bytes that are read from a client while one of its commands blocks. If
@@ -16,7 +18,7 @@ const connReadAhead = 4 << 10
 func (c *conn) watch(ctx context.Context) (context.Context, func()) {
 	ctx, done := c.watchDisconnect(ctx)
 	s := c.session
-	if s.Out.open > 0 || s.Out.Flush() != nil {
+	if protocol.InReply(s.Out) || s.Out.Flush() != nil {
 		return ctx, done
 	}
 	c.pushes.release()

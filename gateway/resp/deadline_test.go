@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 )
 
 // pipeListener is a listener in memory, for tests whose time is simulated.
@@ -153,7 +155,7 @@ func TestSlowReaderIsCut(t *testing.T) {
 			t.Errorf("cut after %v", took)
 		}
 		synctest.Wait()
-		if stats := server.Stats(); stats.SlowReaders != 1 || stats.Open != 0 || stats.BytesIn > readerMaxBuffer {
+		if stats := server.Stats(); stats.SlowReaders != 1 || stats.Open != 0 || stats.BytesIn > protocol.ReaderMaxBuffer {
 			t.Errorf("%+v", stats)
 		}
 	})
@@ -204,7 +206,7 @@ func TestIdleConnectionGivesBuffersBack(t *testing.T) {
 		}
 		time.Sleep(connTrimAfter)
 		synctest.Wait()
-		if held := server.Stats().BufferBytes; held > readerMinBuffer+writerKeep {
+		if held := server.Stats().BufferBytes; held > protocol.ReaderMinBuffer+protocol.WriterKeep {
 			t.Errorf("%d bytes held while idle", held)
 		}
 		send(t, c, "PING\r\n")

@@ -12,6 +12,8 @@
 //   - [Table] describes the commands: arity, flags, key positions and documentation.
 //   - [Commands] is the Handler that runs Redis commands on the entries of a grid.
 //
+// Command, Reader and Writer are declared in the package internal/protocol below this one.
+//
 // Reader, Writer, Session and Server do not depend on the grid and do not interpret commands. The
 // one exception is that they reject HTTP requests, because a web page can make a browser send those
 // to any port.

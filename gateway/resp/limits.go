@@ -1,8 +1,10 @@
 package resp
 
-// shortestLine is the minimum for Limits.Inline and Limits.PreAuthBulk, in bytes. The reader
-// accepts header lines up to this length without checking the limit.
-const shortestLine = 10
+import (
+	"io"
+
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
+)
 
 // Limits bounds the memory that one connection can make the server hold. A zero field takes its
 // default. Limits are checked against byte positions within a command, so they do not depend on how
@@ -31,20 +33,18 @@ type Limits struct {
 	QueueBytes int
 }
 
+// withDefaults fills in the limits of a transaction. The Reader has the defaults of the others.
 func (l Limits) withDefaults() Limits {
-	set := func(field *int, value int) {
-		if *field <= 0 {
-			*field = value
-		}
-	}
-	set(&l.Args, 1<<20)
-	set(&l.Bulk, 8<<20)
-	set(&l.Inline, 64<<10)
-	set(&l.Request, 16<<20)
-	set(&l.PreAuthArgs, 10)
-	set(&l.PreAuthBulk, 16<<10)
-	l.Inline, l.PreAuthBulk = max(l.Inline, shortestLine), max(l.PreAuthBulk, shortestLine)
-	set(&l.Queue, 16<<10)
-	set(&l.QueueBytes, 16<<20)
+	orDefault(&l.Queue, 16<<10)
+	orDefault(&l.QueueBytes, 16<<20)
 	return l
+}
+
+// NewReader returns a Reader for src. It starts unauthenticated and allocates its buffer on the
+// first read.
+func NewReader(src io.Reader, limits Limits) *Reader {
+	return protocol.NewReader(src, protocol.Limits{
+		Args: limits.Args, Bulk: limits.Bulk, Inline: limits.Inline, Request: limits.Request,
+		PreAuthArgs: limits.PreAuthArgs, PreAuthBulk: limits.PreAuthBulk,
+	})
 }

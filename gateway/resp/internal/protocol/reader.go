@@ -1,4 +1,4 @@
-package resp
+package protocol
 
 import (
 	"bytes"
@@ -7,17 +7,17 @@ import (
 )
 
 const (
-	// readerMinBuffer is the read buffer size of a new or idle connection.
-	readerMinBuffer = 4 << 10
-	// readerMaxBuffer is the size to which the buffer grows for a busy pipeline. It grows further
+	// ReaderMinBuffer is the read buffer size of a new or idle connection.
+	ReaderMinBuffer = 4 << 10
+	// ReaderMaxBuffer is the size to which the buffer grows for a busy pipeline. It grows further
 	// only for a single command that is larger.
-	readerMaxBuffer = 64 << 10
+	ReaderMaxBuffer = 64 << 10
 	// readerMaxBatch limits the commands in one batch, and so the replies in one write.
 	readerMaxBatch = 1024
 	// readerKeepArgs is the most argument slots kept between batches (24 bytes each).
 	readerKeepArgs = 8 << 10
 	// readerShrinkAfter is the number of consecutive small reads after which a buffer shrinks back
-	// to readerMaxBuffer. A client that keeps sending large values keeps its buffer.
+	// to ReaderMaxBuffer. A client that keeps sending large values keeps its buffer.
 	readerShrinkAfter = 16
 	// readerEmptyReads limits consecutive reads that return neither data nor an error.
 	readerEmptyReads = 100
@@ -59,7 +59,7 @@ type Reader struct {
 	argv [][]byte // backing of the Args of cmds
 
 	full       bool // the last read filled the space offered to it
-	smallReads int  // reads since the buffer was last needed beyond readerMaxBuffer
+	smallReads int  // reads since the buffer was last needed beyond ReaderMaxBuffer
 	fault      error
 }
 
@@ -143,7 +143,7 @@ func (r *Reader) fill() (int, error) {
 	// Fill a large buffer only to the end of its command plus one ordinary read. Otherwise the
 	// commands after a large one could form an equally large batch.
 	room := r.buf[r.tail:]
-	if most := max(r.need()-r.tail, 0) + readerMaxBuffer; len(room) > most {
+	if most := max(r.need()-r.tail, 0) + ReaderMaxBuffer; len(room) > most {
 		room = room[:most]
 	}
 	n, err := r.src.Read(room)
@@ -167,22 +167,22 @@ func (r *Reader) makeRoom() {
 	size := len(r.buf)
 	switch {
 	case size == 0:
-		size = readerMinBuffer
+		size = ReaderMinBuffer
 	case len(unread) == size:
 		size *= 2
 		if need := r.need(); need > len(r.buf) && need < size {
-			size = (need + readerMinBuffer - 1) / readerMinBuffer * readerMinBuffer
+			size = (need + ReaderMinBuffer - 1) / ReaderMinBuffer * ReaderMinBuffer
 		}
-	case r.full && size < readerMaxBuffer:
+	case r.full && size < ReaderMaxBuffer:
 		size *= 2
 	}
-	if size > readerMaxBuffer {
+	if size > ReaderMaxBuffer {
 		r.smallReads++
-		if max(len(unread), r.need()) > readerMaxBuffer/2 {
+		if max(len(unread), r.need()) > ReaderMaxBuffer/2 {
 			r.smallReads = 0
 		}
 		if r.smallReads >= readerShrinkAfter {
-			size = readerMaxBuffer
+			size = ReaderMaxBuffer
 		}
 	}
 	to := r.buf

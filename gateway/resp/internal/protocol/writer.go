@@ -1,4 +1,4 @@
-package resp
+package protocol
 
 import (
 	"io"
@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// writerFlush is the buffer size at which replies are flushed before their batch is done. An
+	// WriterFlush is the buffer size at which replies are flushed before their batch is done. An
 	// element of at least this size is written without copying. A connection therefore buffers less
 	// than twice this size, however large its replies are.
-	writerFlush = 64 << 10
-	// writerKeep is the largest write buffer that an idle connection keeps.
-	writerKeep = 4 << 10
+	WriterFlush = 64 << 10
+	// WriterKeep is the largest write buffer that an idle connection keeps.
+	WriterKeep = 4 << 10
 	// writerErrorText is the longest text of an error or status reply, in bytes.
 	writerErrorText = 1 << 10
 )
@@ -81,7 +81,7 @@ func (w *Writer) flush() {
 
 // Trim releases the buffer if it is empty and large. It is meant for idle connections.
 func (w *Writer) Trim() {
-	if len(w.buf) == 0 && cap(w.buf) > writerKeep {
+	if len(w.buf) == 0 && cap(w.buf) > WriterKeep {
 		w.buf = nil
 	}
 }
@@ -122,7 +122,7 @@ func (w *Writer) Int(n int64) {
 // Bulk appends a byte string.
 func (w *Writer) Bulk(b []byte) {
 	w.buf = appendNumber(w.buf, '$', int64(len(b)))
-	if len(b) < writerFlush {
+	if len(b) < WriterFlush {
 		w.buf = append(w.buf, b...)
 	} else {
 		w.flush()
@@ -132,24 +132,13 @@ func (w *Writer) Bulk(b []byte) {
 	w.item(0)
 }
 
-// encoded appends an element that another Writer has encoded.
-func (w *Writer) encoded(b []byte) {
-	if len(b) < writerFlush {
-		w.buf = append(w.buf, b...)
-	} else {
-		w.flush()
-		w.write(b)
-	}
-	w.item(0)
-}
-
 // BulkString appends a byte string held in a string.
 func (w *Writer) BulkString(s string) {
 	w.buf = appendNumber(w.buf, '$', int64(len(s)))
-	for len(s) >= writerFlush {
-		w.buf = append(w.buf, s[:writerFlush]...)
+	for len(s) >= WriterFlush {
+		w.buf = append(w.buf, s[:WriterFlush]...)
 		w.flush()
-		s = s[writerFlush:]
+		s = s[WriterFlush:]
 	}
 	w.buf = append(w.buf, s...)
 	w.buf = append(w.buf, '\r', '\n')
@@ -190,22 +179,6 @@ func (w *Writer) Push(n int) {
 	w.made--
 }
 
-// pushStatus appends a simple string that does not count as a reply. line must have no line ends.
-func (w *Writer) pushStatus(line []byte) {
-	w.pushing = w.muted
-	w.buf = append(append(append(w.buf, '+'), line...), '\r', '\n')
-	w.item(0)
-	w.made--
-}
-
-// setMuted starts or stops discarding replies. It must be called between two replies, and may flush.
-func (w *Writer) setMuted(muted bool) {
-	if muted {
-		w.flush()
-	}
-	w.muted = muted
-}
-
 // aggregate writes the header of a RESP3 aggregate of size n. RESP2 has only arrays, so there it
 // starts an array of the given number of elements.
 func (w *Writer) aggregate(resp3 byte, n, elements int) {
@@ -223,7 +196,7 @@ func (w *Writer) aggregate(resp3 byte, n, elements int) {
 // Double appends a floating-point number in its shortest exact form.
 func (w *Writer) Double(f float64) {
 	var digits [32]byte
-	text := appendDouble(digits[:0], f)
+	text := AppendDouble(digits[:0], f)
 	if w.proto == 2 {
 		w.Bulk(text)
 		return
@@ -283,7 +256,7 @@ func (w *Writer) item(announced int) {
 		w.open = 1
 	}
 	w.open += announced - 1
-	if len(w.buf) >= writerFlush || w.muted && w.open == 0 {
+	if len(w.buf) >= WriterFlush || w.muted && w.open == 0 {
 		w.flush()
 		w.pushing = w.pushing && w.open > 0
 	}
@@ -321,8 +294,8 @@ func appendLine(b []byte, text string) []byte {
 	return b
 }
 
-// appendDouble writes f as Redis does: inf, -inf and nan in words.
-func appendDouble(b []byte, f float64) []byte {
+// AppendDouble writes f as Redis does: inf, -inf and nan in words.
+func AppendDouble(b []byte, f float64) []byte {
 	switch {
 	case math.IsInf(f, 1):
 		return append(b, "inf"...)

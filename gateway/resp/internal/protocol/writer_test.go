@@ -1,4 +1,4 @@
-package resp
+package protocol
 
 import (
 	"bytes"
@@ -128,11 +128,11 @@ func TestWriterHoldsLittle(t *testing.T) {
 	if want := len("*1000002\r\n") + 2*(len("$1048576\r\n\r\n")+1<<20) + 4_000_000; dst.total != want {
 		t.Errorf("%d bytes written, want %d", dst.total, want)
 	}
-	if w.Held() > 2*writerFlush {
+	if w.Held() > 2*WriterFlush {
 		t.Errorf("%d bytes held", w.Held())
 	}
 	w.Trim()
-	if w.Held() > writerKeep {
+	if w.Held() > WriterKeep {
 		t.Errorf("%d bytes held after Trim", w.Held())
 	}
 }
@@ -153,7 +153,7 @@ func TestWriterRemembersFailure(t *testing.T) {
 	if err := w.Flush(); !errors.Is(err, errBroken) || !errors.Is(w.Err(), errBroken) {
 		t.Errorf("got %v", err)
 	}
-	if dst.writes != 1 || w.Held() > 2*writerFlush {
+	if dst.writes != 1 || w.Held() > 2*WriterFlush {
 		t.Errorf("%d writes, %d bytes held", dst.writes, w.Held())
 	}
 }

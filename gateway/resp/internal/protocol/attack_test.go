@@ -1,4 +1,4 @@
-package resp
+package protocol
 
 import (
 	"bytes"
@@ -129,19 +129,19 @@ func TestReaderBufferFollowsUse(t *testing.T) {
 	}
 	send("PING\r\n")
 	next()
-	if r.Held() != readerMinBuffer {
+	if r.Held() != ReaderMinBuffer {
 		t.Errorf("a small command holds %d bytes", r.Held())
 	}
 	send(fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", 1<<20, strings.Repeat("v", 1<<20)))
 	next()
-	if r.Held() < 1<<20 || r.Held() > 1<<20+2*readerMaxBuffer {
+	if r.Held() < 1<<20 || r.Held() > 1<<20+2*ReaderMaxBuffer {
 		t.Errorf("a value of 1 MiB holds %d bytes", r.Held())
 	}
 	for range readerShrinkAfter + 1 {
 		send("PING\r\n")
 		next()
 	}
-	if r.Held() > readerMaxBuffer {
+	if r.Held() > ReaderMaxBuffer {
 		t.Errorf("after small commands %d bytes are held", r.Held())
 	}
 	r.Trim()

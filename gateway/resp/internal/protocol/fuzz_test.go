@@ -1,4 +1,4 @@
-package resp
+package protocol
 
 import (
 	"bytes"
@@ -42,7 +42,7 @@ func FuzzReader(f *testing.F) {
 				}
 			}
 		}
-		if src.reads > len(stream)/readerMinBuffer+64 || r.Held() > 4*len(stream)+readerMinBuffer {
+		if src.reads > len(stream)/ReaderMinBuffer+64 || r.Held() > 4*len(stream)+ReaderMinBuffer {
 			t.Fatalf("%d bytes took %d reads and %d bytes of buffer", len(stream), src.reads, r.Held())
 		}
 		whole := transcript(bytes.NewReader(stream), authenticated, limits)
