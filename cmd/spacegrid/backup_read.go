@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
 	"github.com/spacegrid/spacegrid/internal/backup/location"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/connect/broker"
@@ -132,11 +133,6 @@ first restored into the temporary directory.
 		if err != nil {
 			return err
 		}
-		restored, err := openCopy(dir)
-		if err != nil {
-			return err
-		}
-		from := storeOrigin{copies: []*storedCopy{restored}}
-		return errors.Join(a.loadAs(ctx, &from, names, replace, as), from.close())
+		return transfer.LoadStores(ctx, a.App, []string{dir}, transfer.LoadOptions{Spaces: names, Replace: replace, As: as})
 	})
 }

@@ -10,12 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
-	"github.com/spacegrid/spacegrid/internal/encoding/structure"
-	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
-	"github.com/spacegrid/spacegrid/internal/entry/structop"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/redistest"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
@@ -109,33 +105,11 @@ func TestDumpWithKeysThatAreLeftOut(t *testing.T) {
 	})
 }
 
-// A large key that disappears between two of its steps does not count as written, and its rest is deleted.
-func TestDumpKeyThatIsRemovedMidway(t *testing.T) {
-	t.Parallel()
-	x, written := newTrip(t), 0
-	def, err := x.g.Describe(t.Context(), grid.DefaultSpace)
-	x.must(err)
-	w, record := dumpWriter{g: x.g, batch: x.g.NewBatch(), timeout: scriptPatience, written: &written}, &rdb.Record{Name: []byte("k")}
-	w.unfinished = map[*rdb.Record]space.ID{}
-	op := structop.Op(record.Name, &structure.Push{Values: [][]byte{{1}}})
-	op.Space = def.ID
-	x.must(errors.Join(w.add(t.Context(), dumpStep{Step: redisdata.Step{Op: op, First: true}, record: record}), w.flush(t.Context())))
-	x.port().Do("DEL", "k")
-	x.must(w.add(t.Context(), dumpStep{Step: redisdata.Step{Op: op, Last: true}, record: record}))
-	if err := w.flush(t.Context()); !errors.Is(err, errRemovedMidway) || written != 0 {
-		t.Errorf("%d keys are written, and the error is %v", written, err)
-	}
-	notes := w.removeUnfinished(t.Context())
-	if n := x.redis.Exists(t.Context(), "k").Val(); n != 0 || len(notes) != 1 || !strings.Contains(notes[0], `left out: key "k"`) {
-		t.Errorf("%d keys are left, and the notes are %q", n, notes)
-	}
-}
-
 // A damaged dump writes nothing, however late the damage is, and the error says so. Mistakes of usage name the right form.
 func TestDumpsThatAreRefused(t *testing.T) {
 	t.Parallel()
 	from, x := redistest.Start(t, redistest.Redis, ""), newTrip(t)
-	from.FillKeys(3 * importBatch)
+	from.FillKeys(3 * transfer.ImportBatch)
 	file := from.Save()
 	b, err := os.ReadFile(file)
 	x.must(err)

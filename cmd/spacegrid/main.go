@@ -1,6 +1,7 @@
 // Command spacegrid is the one binary of Spacegrid: a member of a grid, and the
-// tools to work with one. Every subcommand is one file; those that try the product
-// out (demo, trial, bench and chaos) are packages below internal/harness.
+// tools to work with one. Every subcommand is one file, except import and export, which
+// are in internal/transfer, and those that try the product out (demo, trial, bench and
+// chaos), which are packages below internal/harness.
 package main
 
 import (
@@ -17,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/chaos"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/demo"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/trial"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
 )
 
 func main() {
@@ -78,7 +80,7 @@ Try it:
 		a.statusCommand(), a.doctorCommand(), a.eventsCommand(), a.membersCommand(), a.spacesCommand(), a.spaceCommand(), a.collisionsCommand(),
 		a.writeCommand(), a.readCommand(), a.takeCommand(), a.queryCommand(), a.watchCommand(),
 		a.changeCommand(), a.claimCommand(), a.ackCommand(), a.nackCommand(), a.extendCommand(), a.aggregateCommand(), a.explainCommand(), a.callCommand(),
-		a.importCommand(), a.exportCommand(), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), isolated(bench.Command(a.App)), isolated(chaos.Command(a.App)), a.upgradeCommand(), a.versionCommand(),
+		transfer.ImportCommand(a.App), transfer.ExportCommand(a.App), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), isolated(bench.Command(a.App)), isolated(chaos.Command(a.App)), a.upgradeCommand(), a.versionCommand(),
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())

@@ -171,7 +171,7 @@ func (a *app) withReader(c *cobra.Command, name string, fn func(context.Context,
 	go func() { done <- fn(ctx, g) }()
 	watch := loadWatch{a: a}
 	defer watch.end()
-	ticker := time.NewTicker(progressEvery / 2)
+	ticker := time.NewTicker(cli.ProgressEvery / 2)
 	defer ticker.Stop()
 	for {
 		select {
@@ -188,7 +188,7 @@ func (a *app) withReader(c *cobra.Command, name string, fn func(context.Context,
 // loadWatch reports a reader's load and its trouble on stderr.
 type loadWatch struct {
 	a       *app
-	bar     *progress // nil while no load is shown
+	bar     *cli.Progress // nil while no load is shown
 	rows    int64
 	trouble string
 }
@@ -203,22 +203,22 @@ func (w *loadWatch) show(s *grid.ReaderStatus) {
 		return
 	}
 	if w.bar == nil {
-		w.bar = newProgress(w.a, 0, func() int64 { return w.rows })
+		w.bar = w.a.NewProgress(0, func() int64 { return w.rows })
 	}
-	w.rows, w.bar.total = 0, 0
+	w.rows, w.bar.Total = 0, 0
 	for _, t := range s.Tables {
 		if w.rows += t.Rows; t.Loaded || t.OnMiss {
-			w.bar.total += t.Rows
+			w.bar.Total += t.Rows
 		} else {
-			w.bar.total += max(t.Rows, t.Estimate)
+			w.bar.Total += max(t.Rows, t.Estimate)
 		}
 	}
-	w.bar.at(int(w.rows))
+	w.bar.At(int(w.rows))
 }
 
 func (w *loadWatch) end() {
-	if w.bar != nil && w.bar.drawn {
-		fmt.Fprint(w.a.Err, clearLine)
+	if w.bar != nil {
+		w.bar.Clear()
 	}
 	w.bar = nil
 }

@@ -3,11 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
@@ -65,55 +64,5 @@ func (a *app) loadPostgres(ctx context.Context, name, config string, names []str
 		return err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	return a.load(ctx, postgresOrigin{w, names}, names, replace)
-}
-
-// postgresOrigin is the database of a sink as an origin.
-type postgresOrigin struct {
-	w      *postgres.Writer
-	wanted []string // spaces; empty: all
-}
-
-func (o postgresOrigin) survey(ctx context.Context) (*holding, error) {
-	h := holding{absent: "the sink never received them: recover their entries from another source"}
-	var err error
-	if h.grid, err = o.w.Partitions(ctx); err != nil {
-		return nil, err
-	}
-	if h.letters, err = readLetters(ctx, o.w); err != nil {
-		return nil, err
-	}
-	positions, err := o.w.Positions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, at := range positions {
-		defs, err := o.w.Definitions(ctx, at.Partition)
-		if err != nil {
-			return nil, err
-		}
-		if err := h.add(heldPart{id: at.Partition, clock: at.Clock, spaces: defs, torn: at.Torn}); err != nil {
-			return nil, err
-		}
-	}
-	return &h, o.checkWhole(ctx, &h)
-}
-
-// checkWhole refuses spaces that cannot be read back, before anything is written.
-func (o postgresOrigin) checkWhole(ctx context.Context, h *holding) error {
-	for i := range h.parts {
-		for _, def := range h.parts[i].spaces {
-			if len(o.wanted) > 0 && !slices.Contains(o.wanted, def.Name) {
-				continue
-			}
-			if err := o.w.CheckWhole(ctx, def.Name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (o postgresOrigin) entries(ctx context.Context, p space.PartitionID, def *space.Definition, fn func(*space.Entry) error) error {
-	return o.w.Entries(ctx, p, def, func(e *space.Entry, _ space.Time) error { return fn(e) })
+	return transfer.LoadPostgres(ctx, a.App, w, transfer.LoadOptions{Spaces: names, Replace: replace})
 }

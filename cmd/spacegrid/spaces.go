@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -115,7 +116,7 @@ func (f *termFlags) parse() (indexes []space.Index, fields []space.Field, err er
 		if i := strings.LastIndexByte(x, ':'); i >= 0 {
 			path, word = x[:i], x[i+1:]
 		}
-		if word == cellText.String() { // what import --type calls it
+		if word == table.Text.String() { // what import --type calls it
 			word = predicate.String.String()
 		}
 		field, err := form.ParseField(path, word)

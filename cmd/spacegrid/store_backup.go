@@ -10,27 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
-	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
-
-// fileTries limits how often a file is started again because its snapshot was lost.
-const fileTries = 3
-
-// replaceFileFromSnapshot is replaceFile for a write that reads a snapshot. A regular file takes its place
-// only when it is complete, so a lost snapshot can be retried.
-func (a *app) replaceFileFromSnapshot(path string, write func(io.Writer) error) error {
-	for try := 1; ; try++ {
-		err := replaceFile(path, write)
-		if info, missing := os.Stat(path); !errors.Is(err, snapshot.ErrLost) || try == fileTries || missing == nil && !info.Mode().IsRegular() {
-			return err
-		}
-		a.Notef("starting again: %s", cli.Printable(err.Error()))
-	}
-}
 
 // backUpCluster writes a backup of the whole grid to a new file, or to standard output.
 func (a *app) backUpCluster(ctx context.Context, path string) error {
-	toStdout := path == "-" || isStdout(path)
+	toStdout := path == "-" || cli.IsStdout(path)
 	if info, err := os.Stat(path); !toStdout && err == nil && (info.IsDir() || info.Mode().IsRegular()) {
 		return cli.Usagef("%s exists: name a new file, so that no backup is overwritten", path)
 	}
@@ -42,7 +26,7 @@ func (a *app) backUpCluster(ctx context.Context, path string) error {
 	if toStdout {
 		return g.Backup(ctx, a.Out)
 	}
-	err = a.replaceFileFromSnapshot(path, func(w io.Writer) error {
+	err = a.ReplaceFileFromSnapshot(path, func(w io.Writer) error {
 		if info, err := w.(*os.File).Stat(); err == nil && info.Mode().IsRegular() {
 			if err := w.(*os.File).Chmod(0o600); err != nil { // it has the hashes of passwords
 				return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
@@ -63,28 +64,14 @@ func registerReplace(c *cobra.Command, replace *bool) {
 	c.Flags().BoolVar(replace, "replace", false, "overwrite existing entries that have the same keys")
 }
 
-func (a *app) loadStores(ctx context.Context, dirs, names []string, replace bool) (err error) {
-	var from storeOrigin
-	defer func() { err = errors.Join(err, from.close()) }()
-	for _, dir := range dirs {
-		c, err := openCopy(storeIn(dir))
-		if err != nil {
-			return a.damagedStore(storeIn(dir), err)
-		}
-		from.copies = append(from.copies, c)
-		if len(dirs) > 1 && c.owner != store.Member {
-			return cli.Usagef("%s is not a copy of a member's store: load it by itself, without --with", c.dir)
-		}
-		if first := from.copies[0]; c.of != first.of {
-			return cli.Usagef("%s belongs to %s, but %s to %s: --with takes copies from one cluster", first.dir, first.of, c.dir, c.of)
-		}
-		if first := from.copies[0]; c.moment != first.moment {
-			return cli.Usagef("%s and %s are from different backups: load one of them", first.dir, c.dir)
-		}
+func (a *app) loadStores(ctx context.Context, dirs, names []string, replace bool) error {
+	stores := make([]string, len(dirs))
+	for i, dir := range dirs {
+		stores[i] = storeIn(dir)
 	}
-	err = a.load(ctx, &from, names, replace)
-	if damaged, ok := errors.AsType[*copyError](err); ok {
-		return a.damagedStore(damaged.dir, err)
+	err := transfer.LoadStores(ctx, a.App, stores, transfer.LoadOptions{Spaces: names, Replace: replace})
+	if damaged, ok := errors.AsType[*transfer.CopyError](err); ok {
+		return a.damagedStore(damaged.Dir, err)
 	}
 	return err
 }

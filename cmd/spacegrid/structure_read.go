@@ -7,36 +7,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
-	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
-
-func structureOp(id space.ID, key []byte, req structure.Request) space.Op {
-	op := structop.Op(key, req)
-	op.Space = id
-	return op
-}
-
-// runOne runs one operation.
-func runOne(ctx context.Context, g *grid.Grid, add func(*grid.Batch) int) (space.Result, error) {
-	b := g.NewBatch()
-	at := add(b)
-	if err := g.Run(ctx, b); err != nil {
-		return space.Result{}, err
-	}
-	return b.Result(at)
-}
-
-// readStructure runs a read on the structure under a key.
-func readStructure(ctx context.Context, g *grid.Grid, id space.ID, key []byte, req structure.Request) (structure.Result, error) {
-	r, err := runOne(ctx, g, func(b *grid.Batch) int { return b.Do(structureOp(id, key, req)) })
-	if err != nil {
-		return structure.Result{}, err
-	}
-	return structop.Result(req, &r)
-}
 
 // readElements prints the elements of a structure in its order, as a line of JSON each.
 func (a *app) readElements(ctx context.Context, name, key string) error {
@@ -45,7 +18,7 @@ func (a *app) readElements(ctx context.Context, name, key string) error {
 		if err != nil {
 			return err
 		}
-		root, err := runOne(ctx, g, func(b *grid.Batch) int { return b.Get(def.ID, []byte(key)) })
+		root, err := cli.RunOne(ctx, g, func(b *grid.Batch) int { return b.Get(def.ID, []byte(key)) })
 		if err != nil {
 			return absent(name, key, err)
 		}
@@ -53,7 +26,7 @@ func (a *app) readElements(ctx context.Context, name, key string) error {
 		if !kind.IsStructure() {
 			return cli.Usagef("%q is no list, set, sorted set, map or stream: read it without --elements", key)
 		}
-		r, err := readStructure(ctx, g, def.ID, []byte(key), &structure.Read{Kind: structure.Kind(kind), Span: structure.Everything()})
+		r, err := cli.ReadStructure(ctx, g, def.ID, []byte(key), &structure.Read{Kind: structure.Kind(kind), Span: structure.Everything()})
 		for i := 0; i < len(r.Elements) && err == nil; i++ {
 			if line := structjson.AppendElement(nil, kind, r.Elements[i]); a.Flags.Output == cli.OutputJSON {
 				err = a.JSON(json.RawMessage(line))

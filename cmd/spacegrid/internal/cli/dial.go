@@ -14,9 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
-// refusedFor is how long a command keeps trying while all that it hears is that nobody
+// RefusedFor is how long a command keeps trying while all that it hears is that nobody
 // listens: a member that is being started does within that time.
-const refusedFor = 10 * time.Second
+const RefusedFor = 10 * time.Second
 
 // refusedError says that nobody listens at any address.
 type refusedError struct{ addrs []string }
@@ -33,9 +33,9 @@ type dialError struct{ error }
 
 func (e *dialError) Unwrap() error { return e.error }
 
-// dialMembers connects to a grid. It fails before ctx ends if every address has refused
-// all connections for refusedFor.
-func dialMembers(ctx context.Context, dial wire.Dialer, addrs []string) (*grid.Grid, error) {
+// DialMembers connects to a grid. It fails before ctx ends if every address has refused
+// all connections for RefusedFor.
+func DialMembers(ctx context.Context, dial wire.Dialer, addrs []string) (*grid.Grid, error) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	var tries refusals
@@ -71,7 +71,7 @@ func (r *refusals) add(err error, now time.Time) bool {
 	if r.since.IsZero() {
 		r.since = now
 	}
-	return !r.other && now.Sub(r.since) >= refusedFor
+	return !r.other && now.Sub(r.since) >= RefusedFor
 }
 
 // only reports whether there were refusals and nothing else.

@@ -95,7 +95,7 @@ func (a *App) dial(ctx context.Context) (*grid.Grid, error) {
 	if err != nil {
 		return nil, err
 	}
-	return dialMembers(dialCtx, dial, a.Flags.Addrs)
+	return DialMembers(dialCtx, dial, a.Flags.Addrs)
 }
 
 // WithGrid runs fn with a connection and the command's timeout.

@@ -79,7 +79,7 @@ func (a *App) connectToOne(ctx context.Context) (*wire.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, refusedFor)
+	ctx, cancel := context.WithTimeout(ctx, RefusedFor)
 	defer cancel()
 	for {
 		for _, addr := range a.Flags.Addrs {
