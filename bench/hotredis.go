@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
 // bidScript is placeBid as a script of Redis: the keys are those of the lot and the bid, the
@@ -106,56 +107,24 @@ func bidByWatch(ctx context.Context, c *bidClient, price int64) (bool, error) {
 	return false, context.Cause(ctx)
 }
 
-// exchange sends commands in one write and returns their answers as text: a null is empty, an
-// array its elements with spaces between.
+// exchange sends commands in one write and returns their answers as replyText does.
 func (c *bidClient) exchange(commands ...[]string) ([]string, error) {
 	c.out = c.out[:0]
 	for _, words := range commands {
-		rest := make([][]byte, len(words)-1)
-		for i, word := range words[1:] {
-			rest[i] = []byte(word)
-		}
-		c.out = appendCommand(c.out, words[0], rest...)
+		c.out = respclient.AppendCommand(c.out, words[0], words[1:]...)
 	}
 	if _, err := c.conn.Write(c.out); err != nil {
 		return nil, err
 	}
 	answers := make([]string, len(commands))
 	for i := range answers {
-		var err error
-		if answers[i], err = c.text(); err != nil {
+		reply, err := respclient.Read(c.r)
+		if err == nil {
+			answers[i], err = replyText(&reply)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
 	return answers, nil
-}
-
-// text reads one short answer.
-func (c *bidClient) text() (string, error) {
-	line, err := readLine(c.r)
-	if err != nil {
-		return "", err
-	}
-	kind, rest := line[0], string(line[1:])
-	switch kind {
-	case '+', ':':
-		return rest, nil
-	case '$', '*':
-		n, err := replyLength([]byte(rest))
-		if err != nil || n < 0 {
-			return "", err
-		}
-		if kind == '$' {
-			line, err := readLine(c.r)
-			return string(line), err
-		}
-		elements := make([]string, min(n, replyLineMax))
-		for i := range elements {
-			if elements[i], err = c.text(); err != nil {
-				return "", err
-			}
-		}
-		return strings.Join(elements, " "), nil
-	}
-	return "", fmt.Errorf("bench: the server refused: %s", line)
 }

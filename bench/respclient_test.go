@@ -3,7 +3,6 @@
 package bench
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -150,22 +149,3 @@ func TestClientDoesNotWaitForEver(t *testing.T) {
 	}
 }
 
-// Whatever a server sends, reading a reply ends, takes no more than was sent, and
-// keeps nothing of a string.
-func FuzzReply(f *testing.F) {
-	for _, seed := range []string{"+OK\r\n", "-ERR x\r\n", ":12\r\n", "$3\r\nabc\r\n", "$-1\r\n", "$0\r\n\r\n", "$999999999999999999999\r\n", "$536870912\r\nx", "*2\r\n", "\r\n"} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		r := bufio.NewReader(strings.NewReader(string(b)))
-		for range 1000 {
-			reply, err := readReply(r)
-			if err != nil {
-				return
-			}
-			if len(reply.text) > replyLineMax || reply.size > len(b) || reply.size < -1 {
-				t.Fatalf("%+v from %d bytes", reply, len(b))
-			}
-		}
-	})
-}

@@ -4,16 +4,15 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
 )
 
@@ -87,8 +86,7 @@ type Conn struct {
 	tb     testing.TB
 	conn   net.Conn
 	in     *bufio.Reader
-	queued []byte
-	count  int
+	queued [][]string
 }
 
 // Refusal is an error reply.
@@ -125,11 +123,11 @@ func (c *Conn) Do(args ...any) any {
 
 // Queue adds a command to the pipeline.
 func (c *Conn) Queue(args ...any) {
-	c.queued, c.count = fmt.Appendf(c.queued, "*%d\r\n", len(args)), c.count+1
-	for _, arg := range args {
-		text := fmt.Sprint(arg)
-		c.queued = fmt.Appendf(c.queued, "$%d\r\n%s\r\n", len(text), text)
+	command := make([]string, len(args))
+	for i, arg := range args {
+		command[i] = fmt.Sprint(arg)
 	}
+	c.queued = append(c.queued, command)
 }
 
 // Flush sends the pipeline and returns its replies. It ends the test at an error reply.
@@ -144,48 +142,31 @@ func (c *Conn) Flush() []any {
 	return replies
 }
 
-// exchange reads while it writes, since a server may not read on before its replies are taken.
 func (c *Conn) exchange() []any {
 	must(c.tb, c.conn.SetDeadline(time.Now().Add(patience)))
-	sent := make(chan error, 1)
-	go func(pipeline []byte) {
-		_, err := c.conn.Write(pipeline)
-		sent <- err
-	}(c.queued)
-	replies := make([]any, c.count)
-	for i := range replies {
-		replies[i] = c.read()
-	}
-	must(c.tb, <-sent)
-	c.queued, c.count = c.queued[:0], 0
-	return replies
+	replies, err := respclient.Exchange(c.conn, c.in, c.queued...)
+	must(c.tb, err)
+	c.queued = nil
+	return valuesOf(replies)
 }
 
-func (c *Conn) read() any {
-	line, err := c.in.ReadString('\n')
-	must(c.tb, err)
-	text := strings.TrimSuffix(line[1:], "\r\n")
-	n, _ := strconv.ParseInt(text, 10, 64)
-	switch {
-	case line[0] == '+':
-		return text
-	case line[0] == '-':
-		return Refusal(text)
-	case line[0] == ':':
-		return n
-	case n < 0:
-		return nil
-	case line[0] == '$':
-		b := make([]byte, n+2)
-		_, err := io.ReadFull(c.in, b)
-		must(c.tb, err)
-		return string(b[:n])
+// valuesOf converts replies to the types that [Conn] returns.
+func valuesOf(replies []respclient.Reply) []any {
+	values := make([]any, len(replies))
+	for i, r := range replies {
+		switch {
+		case r.Null:
+		case r.Failed():
+			values[i] = Refusal(r.Text)
+		case r.Kind == ':':
+			values[i], _ = strconv.ParseInt(r.Text, 10, 64)
+		case r.Kind == '*':
+			values[i] = valuesOf(r.Items)
+		default:
+			values[i] = r.Text
+		}
 	}
-	items := make([]any, n)
-	for i := range items {
-		items[i] = c.read()
-	}
-	return items
+	return values
 }
 
 func must(tb testing.TB, err error) {

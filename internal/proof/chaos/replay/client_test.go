@@ -29,7 +29,7 @@ func (c *client) perform(requests ...*request) error {
 	call := time.Since(c.start)
 	if q := requests[0]; q.kind == watched {
 		replies, err := c.send([]string{"WATCH", q.guard.keys[0]}, q.guard.args)
-		if q.guard.got = replies[1]; err != nil || replies[0].failed() || outcomeOf(replies[1]) != done {
+		if q.guard.got = replies[1]; err != nil || replies[0].Failed() || outcomeOf(replies[1]) != done {
 			q.kind = multi
 			c.send([]string{"UNWATCH"})
 		}
@@ -52,7 +52,7 @@ func (c *client) perform(requests ...*request) error {
 func (q *request) record(replies []reply) {
 	if q.kind.atomic() {
 		q.got = replies[len(replies)-1]
-		replies = q.got.items
+		replies = q.got.Items
 	}
 	for i := range min(len(replies), len(q.commands)) {
 		q.commands[i].got = replies[i]

@@ -16,7 +16,7 @@ func TestAnEmptyReadCreatesItsConsumerOnlyInARace(t *testing.T) {
 	sent := func(call, end time.Duration, line string, got reply) *request {
 		return &request{kind: single, commands: []command{{args: strings.Fields(line), keys: []string{"s"}, got: got}}, call: call, end: end}
 	}
-	nothing := reply{kind: '*', null: true}
+	nothing := reply{Kind: '*', Null: true}
 	for name, c := range map[string]struct {
 		writeEnd time.Duration
 		created  string // the reply of a later CREATECONSUMER: 0 if the read has created it
@@ -29,10 +29,10 @@ func TestAnEmptyReadCreatesItsConsumerOnlyInARace(t *testing.T) {
 	} {
 		r := &round{level: space.NewestLevel, db: partitioned, protocol: 2, keys: []string{"s"}, index: map[string]int{"s": 0}}
 		r.sent = []*request{
-			sent(0, 1, "XGROUP CREATE s g 0 MKSTREAM", reply{kind: '+', text: "OK"}),
+			sent(0, 1, "XGROUP CREATE s g 0 MKSTREAM", reply{Kind: '+', Text: "OK"}),
 			sent(2, c.writeEnd, "XREADGROUP GROUP g d STREAMS s >", nothing),
 			sent(4, 6, "XREADGROUP GROUP g c STREAMS s >", nothing),
-			sent(7, 8, "XGROUP CREATECONSUMER s g c", reply{kind: ':', text: c.created}),
+			sent(7, 8, "XGROUP CREATECONSUMER s g c", reply{Kind: ':', Text: c.created}),
 		}
 		if _, err := r.check(m); (err == nil) != c.valid {
 			t.Errorf("%s: %v", name, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/resp"
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
 // expiryStep is the least distance between drawn expiries, in seconds. No key expires during a run, and the
@@ -66,7 +67,7 @@ func (c command) writes() bool {
 func (c command) String() string {
 	var words []string
 	for _, arg := range c.args[:min(len(c.args), 14)] {
-		words = append(words, abbreviate(arg))
+		words = append(words, respclient.Abbreviate(arg))
 	}
 	if len(words) < len(c.args) {
 		words = append(words, fmt.Sprintf("(%d arguments)", len(c.args)))

@@ -25,7 +25,7 @@ func TestBelowLevel16(t *testing.T) {
 	} {
 		replies, err := c.send(strings.Split(step[0], "|"))
 		must(t, err)
-		if got := replies[0]; got.text != step[1] && (step[1] != refused || !strings.Contains(got.text, refused)) {
+		if got := replies[0]; got.Text != step[1] && (step[1] != refused || !strings.Contains(got.Text, refused)) {
 			t.Errorf("%s: %v, want %s", step[0], got, step[1])
 		}
 	}

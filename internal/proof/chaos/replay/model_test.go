@@ -133,7 +133,7 @@ func (m *model) apply(s *step, state []int) (t transition) {
 		t.states = append(t.states, m.loaded[k])
 	}
 	for i, c := range commands {
-		if want := replies[last].items[i]; s.end != never && !s.optional && !sameReply(c, want) {
+		if want := replies[last].Items[i]; s.end != never && !s.optional && !sameReply(c, want) {
 			t.difference, t.keys = fmt.Sprintf("command %d of %d: %v, but Redis replies %v", i+1, len(commands), c, want), c.keys
 			break
 		}
@@ -142,13 +142,13 @@ func (m *model) apply(s *step, state []int) (t transition) {
 }
 
 func (m *model) translate(c command) []string {
-	switch name, chose := c.args[0], c.got.kind == '$' && !c.got.null; {
+	switch name, chose := c.args[0], c.got.Kind == '$' && !c.got.Null; {
 	case chose && (name == "SPOP" || name == "SRANDMEMBER"):
-		return []string{"EVAL", chosenMember, "0", name, c.args[1], c.got.text}
+		return []string{"EVAL", chosenMember, "0", name, c.args[1], c.got.Text}
 	case chose && name == "RANDOMKEY":
-		return []string{"EVAL", chosenKey, "0", c.got.text}
+		return []string{"EVAL", chosenKey, "0", c.got.Text}
 	case name == "APPEND" && isSizeError(c.got):
-		return []string{"EVAL", refusedAppend, "0", c.args[1], strconv.Itoa(m.round.maxValue() - len(c.args[2])), c.got.text}
+		return []string{"EVAL", refusedAppend, "0", c.args[1], strconv.Itoa(m.round.maxValue() - len(c.args[2])), c.got.Text}
 	case name == "PFCOUNT" && len(c.args) == 2: // for one key, Redis would store the count in the value
 		c.args = []string{name, c.args[1], c.args[1]}
 		return m.translate(c)
@@ -159,8 +159,8 @@ func (m *model) translate(c command) []string {
 }
 
 func (m *model) number(dump, expiry reply) int {
-	at, _ := strconv.ParseInt(expiry.text, 10, 64)
-	state := keyState{dump.text, at - at%100_000}
+	at, _ := strconv.ParseInt(expiry.Text, 10, 64)
+	state := keyState{dump.Text, at - at%100_000}
 	if _, known := m.numbers[state]; !known {
 		m.numbers[state], m.states = len(m.states), append(m.states, state)
 	}

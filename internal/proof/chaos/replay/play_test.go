@@ -86,7 +86,7 @@ func (r *round) readAll(c *client) error {
 	}
 	reads := []*request{{kind: pipeline, alone: true}}
 	for i, key := range r.keys {
-		q, kind := reads[0], types[1+i].text
+		q, kind := reads[0], types[1+i].Text
 		q.commands = append(q.commands, readWhole(kind, key), keyed("EXPIRETIME", key))
 		if kind == "stream" {
 			q.commands = append(q.commands, command{args: []string{"XINFO", "STREAM", key, "FULL"}, keys: []string{key}})

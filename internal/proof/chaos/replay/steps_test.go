@@ -25,14 +25,14 @@ const (
 )
 
 func outcomeOf(r reply) outcome {
-	word, _, _ := strings.Cut(r.text, " ")
+	word, _, _ := strings.Cut(r.Text, " ")
 	switch {
-	case r.kind == 0, r.failed() && word == "INDETERMINATE":
+	case r.Kind == 0, r.Failed() && word == "INDETERMINATE":
 		return unknown
-	case !r.failed():
+	case !r.Failed():
 		return done
 	case slices.Contains([]string{"TRYAGAIN", "CLUSTERDOWN", "UNBLOCKED", "OOM"}, word),
-		strings.HasPrefix(r.text, "ERR the script ran for more than"):
+		strings.HasPrefix(r.Text, "ERR the script ran for more than"):
 		return refused
 	}
 	return done
@@ -68,7 +68,7 @@ func newHistory(r *round) (*history, error) {
 	h := &history{round: r}
 	var log []string
 	if r.logKey != "" {
-		log = strings.Fields(r.sent[len(r.sent)-1].commands[0].got.text)
+		log = strings.Fields(r.sent[len(r.sent)-1].commands[0].got.Text)
 	}
 	for _, q := range r.sent {
 		if !q.kind.atomic() {
@@ -131,13 +131,13 @@ func (h *history) add(q *request, o outcome, commands ...command) *step {
 func (h *history) addTransaction(q *request, logged bool) error {
 	o := outcomeOf(q.got)
 	switch {
-	case q.kind == discarded, o == done && q.got.failed() && (q.beyond || slices.ContainsFunc(q.commands, h.exceedsLimit)):
+	case q.kind == discarded, o == done && q.got.Failed() && (q.beyond || slices.ContainsFunc(q.commands, h.exceedsLimit)):
 		o = refused
-	case q.kind == watched && q.got.null:
+	case q.kind == watched && q.got.Null:
 		if o = refused; !h.faults && !h.writtenDuring(q, q.guard.keys[0]) {
 			return fmt.Errorf("nobody wrote %s, but its watch failed", q.guard.keys[0])
 		}
-	case o == done && len(q.got.items) != len(q.commands):
+	case o == done && len(q.got.Items) != len(q.commands):
 		return fmt.Errorf("a %s within the limits failed", q.kind)
 	}
 	h.outcomes[o] += len(q.commands)
@@ -202,7 +202,7 @@ func (h *history) addPlain(q *request) {
 // mayHaveLostItsEntry reports whether c is an XREADGROUP that got nothing while another client wrote its
 // stream. If it saw an entry first, it is documented to create its consumer, which Redis 7.0 does not.
 func (h *history) mayHaveLostItsEntry(q *request, c command) bool {
-	return c.args[0] == "XREADGROUP" && c.got.null && h.writtenDuring(q, c.keys[0])
+	return c.args[0] == "XREADGROUP" && c.got.Null && h.writtenDuring(q, c.keys[0])
 }
 
 // divide returns the atomic parts of a command outside a transaction.
@@ -215,17 +215,17 @@ func (h *history) divide(c command) (parts []command) {
 	for i, key := range c.keys {
 		part := keyed(name, key)
 		switch part.got = c.got; {
-		case name == "MGET" && len(c.got.items) == len(c.keys):
-			part.got.items = c.got.items[i : i+1]
+		case name == "MGET" && len(c.got.Items) == len(c.keys):
+			part.got.Items = c.got.Items[i : i+1]
 		case slices.Contains(c.keys[i+1:], key):
 			continue
 		case name == "MSET":
 			part.args = append(part.args, c.args[2+2*i])
-		case c.got.failed() && outcomeOf(c.got) == done:
-			if isPop && strings.HasPrefix(c.got.text, "WRONGTYPE") { // the reply does not name the key
+		case c.got.Failed() && outcomeOf(c.got) == done:
+			if isPop && strings.HasPrefix(c.got.Text, "WRONGTYPE") { // the reply does not name the key
 				return nil
 			}
-		case len(c.got.items) > 0 && c.got.items[0].text != key: // a pop chooses its key before it pops
+		case len(c.got.Items) > 0 && c.got.Items[0].Text != key: // a pop chooses its key before it pops
 			continue
 		default:
 			part.args = append(part.args, c.args[len(c.args)-1])

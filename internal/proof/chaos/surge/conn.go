@@ -13,6 +13,8 @@ import (
 	"os"
 	"strconv"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
 const (
@@ -142,42 +144,29 @@ func (r reply) err() error {
 	}
 }
 
-// appendCommand appends a RESP command.
-func appendCommand(buf []byte, args ...string) []byte {
-	buf = strconv.AppendInt(append(buf, '*'), int64(len(args)), 10)
-	for _, arg := range args {
-		buf = strconv.AppendInt(append(buf, "\r\n$"...), int64(len(arg)), 10)
-		buf = append(append(buf, "\r\n"...), arg...)
-	}
-	return append(buf, "\r\n"...)
-}
-
 // readRESP consumes one RESP2 reply, with the elements of its arrays.
 func readRESP(in *bufio.Reader) (reply, error) {
 	r := reply{outcome: succeeded}
 	for pending := int64(1); pending > 0; pending-- {
-		line, err := readLine(in)
+		h, err := respclient.ReadHeader(in)
 		if err != nil {
 			return reply{}, err
 		}
-		switch {
-		case bytes.HasPrefix(line, []byte("-TRYAGAIN")):
+		switch h.Kind {
+		case '+', ':':
+		case '-':
 			r = reply{outcome: refused}
-		case bytes.HasPrefix(line, []byte("-")):
-			r = reply{outcome: failed, text: string(line[1:])}
-		case bytes.HasPrefix(line, []byte("+")), bytes.HasPrefix(line, []byte(":")):
-		case bytes.HasPrefix(line, []byte("*")), bytes.HasPrefix(line, []byte("$")):
-			n, err := strconv.ParseInt(string(line[1:]), 10, 31)
-			if line[0] == '*' {
-				pending += max(n, 0)
-			} else if err == nil && n >= 0 {
-				_, err = in.Discard(int(n) + len("\r\n"))
+			if !bytes.HasPrefix(h.Text, []byte("TRYAGAIN")) {
+				r = reply{outcome: failed, text: string(h.Text)}
 			}
-			if err != nil {
+		case '*':
+			pending += int64(max(h.Size, 0))
+		case '$':
+			if err := respclient.SkipString(in, h.Size); err != nil {
 				return reply{}, err
 			}
 		default:
-			return reply{}, fmt.Errorf("surge: %.40q is not RESP", line)
+			return reply{}, fmt.Errorf("surge: a reply of type %q is not RESP2", h.Kind)
 		}
 	}
 	return r, nil

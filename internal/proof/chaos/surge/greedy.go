@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/pacer"
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
 // The greedy clients.
@@ -45,9 +46,9 @@ func (c *cluster) measureGreedy(ctx context.Context, kind string, report *Report
 	polite := c.respGenerator(func(buf []byte, id int) []byte {
 		key := "polite:" + strconv.Itoa(id/2%politeKeys)
 		if id%2 == 0 {
-			return appendCommand(buf, "SET", key, "value")
+			return respclient.AppendCommand(buf, "SET", key, "value")
 		}
-		return appendCommand(buf, "GET", key)
+		return respclient.AppendCommand(buf, "GET", key)
 	})
 	if err := errors.Join(greedy.awaitMembers(ctx), polite.awaitMembers(ctx)); err != nil {
 		return err
@@ -105,26 +106,26 @@ func (c *cluster) greedyClient(ctx context.Context, kind string) (*generator, er
 	var err error
 	switch kind {
 	case greedyKeys:
-		requests = append(requests, appendCommand(nil, "KEYS", "*"))
+		requests = append(requests, respclient.AppendCommand(nil, "KEYS", "*"))
 		err = loadEntries(ctx, &socketCaller{addr: c.lab.Door("resp", 0), protocol: respProtocol, encode: appendKeys}, loadBatch)
 	case greedyCount:
-		requests = append(requests, appendCommand(nil, "SPACE.COUNT", itemSpace, "WHERE", "price < 10", "ALLOWSCAN"))
+		requests = append(requests, respclient.AppendCommand(nil, "SPACE.COUNT", itemSpace, "WHERE", "price < 10", "ALLOWSCAN"))
 		err = c.loadItems(ctx)
 	case greedyLarge:
 		value := make([]byte, largeBytes)
 		for i := range largeKeys {
 			_, _ = rand.Read(value) // never fails
-			requests = append(requests, appendCommand(nil, "SET", "large:"+strconv.Itoa(i), string(value)))
+			requests = append(requests, respclient.AppendCommand(nil, "SET", "large:"+strconv.Itoa(i), string(value)))
 		}
 	case greedyScript:
-		requests = append(requests, appendCommand(nil, "EVAL", countingScript, "0"))
+		requests = append(requests, respclient.AppendCommand(nil, "EVAL", countingScript, "0"))
 	}
 	return c.respGenerator(func(_ []byte, id int) []byte { return requests[id%len(requests)] }), err
 }
 
 func appendKeys(buf []byte, batch int) []byte {
 	for i := range loadBatch {
-		buf = appendCommand(buf, "SET", "key:"+strconv.Itoa(batch*loadBatch+i), "value")
+		buf = respclient.AppendCommand(buf, "SET", "key:"+strconv.Itoa(batch*loadBatch+i), "value")
 	}
 	return buf
 }

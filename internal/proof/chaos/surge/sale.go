@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -120,10 +121,10 @@ func (c *cluster) scriptSeller(ctx context.Context) (*generator, error) {
 	}
 	sum := sha1.Sum([]byte(script)) //nolint:gosec // see the import
 	name := hex.EncodeToString(sum[:])
-	loader := c.respGenerator(func(buf []byte, _ int) []byte { return appendCommand(buf, "SCRIPT", "LOAD", script) })
+	loader := c.respGenerator(func(buf []byte, _ int) []byte { return respclient.AppendCommand(buf, "SCRIPT", "LOAD", script) })
 	return c.respGenerator(func(buf []byte, id int) []byte {
 		s := newSale(id, c.cfg.Hot)
-		return appendCommand(buf, "EVALSHA", name, "2", s.Item, s.Order)
+		return respclient.AppendCommand(buf, "EVALSHA", name, "2", s.Item, s.Order)
 	}), loader.awaitMembers(ctx)
 }
 

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
 // commandsOf returns the command of each step. No step may append to a record.
@@ -28,19 +29,19 @@ func commandsOf(steps []ListStep) [][]string {
 }
 
 // answerFromReply fills in a step from the reply to its command.
-func answerFromReply(op *Op, s *ListStep, r *reply) error {
+func answerFromReply(op *Op, s *ListStep, r *respclient.Reply) error {
 	switch {
-	case r.err != nil:
-		return r.err
+	case r.Failed():
+		return refusalOf(r.Text)
 	case s.Append == 0:
-		s.Read = decodeList(r.text)
+		s.Read = decodeList(r.Text)
 		return nil
 	case isQueue(s.Key): // its length is not the position of the element
 		return nil
 	}
-	length, err := strconv.Atoi(r.text)
+	length, err := strconv.Atoi(r.Text)
 	if err != nil || length <= 0 || length%elementBytes != 0 {
-		op.Bad = "APPEND was answered with " + strconv.Quote(r.text)
+		op.Bad = "APPEND was answered with " + strconv.Quote(r.Text)
 		return unknownf("%s", op.Bad)
 	}
 	s.Length = length / elementBytes
@@ -48,17 +49,17 @@ func answerFromReply(op *Op, s *ListStep, r *reply) error {
 }
 
 // answerFromArray fills in the steps from the reply to EXEC or MGET.
-func answerFromArray(op *Op, r *reply) error {
-	if r.err != nil {
-		return r.err
+func answerFromArray(op *Op, r *respclient.Reply) error {
+	if r.Failed() {
+		return refusalOf(r.Text)
 	}
-	if len(r.items) != len(op.Steps) {
-		op.Bad = "the reply has " + strconv.Itoa(len(r.items)) + " items"
+	if len(r.Items) != len(op.Steps) {
+		op.Bad = "the reply has " + strconv.Itoa(len(r.Items)) + " items"
 		return unknownf("%s", op.Bad)
 	}
 	// The array has arrived, so the request is done and each step keeps its own outcome: the
 	// checker has to see a transaction whose steps differ.
-	_ = answerSteps(op, func(i int, s *ListStep) error { return answerFromReply(op, s, &r.items[i]) })
+	_ = answerSteps(op, func(i int, s *ListStep) error { return answerFromReply(op, s, &r.Items[i]) })
 	return nil
 }
 
@@ -94,7 +95,7 @@ func sendMulti(ctx context.Context, d *doorConn, op *Op) error {
 		return err
 	}
 	exec := &replies[len(commands)]
-	if exec.null {
+	if exec.Null {
 		return refusedf("a watched key has changed: %w", grid.ErrConflict)
 	}
 	return answerFromArray(op, exec)

@@ -2,10 +2,7 @@ package workload
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -13,9 +10,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/spacegrid/spacegrid/internal/proof/respclient"
 )
 
-// maxReply bounds what a door may answer with: values here are short texts.
+// maxReply bounds the body of an HTTP answer: values here are short texts.
 const maxReply = 1 << 20
 
 // doorConn is a connection to a member's RESP or HTTP door, used for one request
@@ -68,118 +67,39 @@ func (c *client) door(ctx context.Context, kind string, op Op, f func(context.Co
 	return done
 }
 
-// reply is an answer in the protocol of Redis: a text, or nothing, or many.
-type reply struct {
-	text  string
-	null  bool
-	items []reply
-	err   error // of an error reply, as refusalOf classifies it
-}
-
-// firstError returns the first error reply in r, at any depth.
-func (r *reply) firstError() error {
-	for i := range r.items {
-		if err := r.items[i].firstError(); err != nil {
+// firstError returns the first error reply in r, at any depth, as refusalOf classifies it.
+func firstError(r *respclient.Reply) error {
+	if r.Failed() {
+		return refusalOf(r.Text)
+	}
+	for i := range r.Items {
+		if err := firstError(&r.Items[i]); err != nil {
 			return err
 		}
 	}
-	return r.err
+	return nil
 }
 
 // command sends one command and returns the answer. Errors are those of outcomeOf.
-func (d *doorConn) command(ctx context.Context, args ...string) (reply, error) {
+func (d *doorConn) command(ctx context.Context, args ...string) (respclient.Reply, error) {
 	replies, err := d.pipeline(ctx, args)
 	if err == nil {
-		err = replies[0].firstError()
+		err = firstError(&replies[0])
 	}
 	if err != nil {
-		return reply{}, err
+		return respclient.Reply{}, err
 	}
 	return replies[0], nil
 }
 
 // pipeline sends commands in one write and returns their replies, error replies included. If the
 // connection fails it returns the replies that arrived, and an error of sent.
-func (d *doorConn) pipeline(ctx context.Context, commands ...[]string) ([]reply, error) {
-	var b bytes.Buffer
-	for _, args := range commands {
-		fmt.Fprintf(&b, "*%d\r\n", len(args))
-		for _, a := range args {
-			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-		}
-	}
-	if _, err := d.conn.Write(b.Bytes()); err != nil {
-		return nil, sent(ctx, err)
-	}
-	replies := make([]reply, 0, len(commands))
-	for range commands {
-		r, err := d.reply(0)
-		if err != nil {
-			return replies, sent(ctx, err)
-		}
-		replies = append(replies, r)
+func (d *doorConn) pipeline(ctx context.Context, commands ...[]string) ([]respclient.Reply, error) {
+	replies, err := respclient.Exchange(d.conn, d.in, commands...)
+	if err != nil {
+		return replies, sent(ctx, err)
 	}
 	return replies, nil
-}
-
-// maxReplyDepth and maxReplyItems bound answers: those of a transaction have one
-// list of a few.
-const (
-	maxReplyDepth = 3
-	maxReplyItems = 64
-)
-
-func (d *doorConn) reply(depth int) (reply, error) {
-	line, err := d.in.ReadString('\n')
-	if err != nil {
-		return reply{}, err
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	if line == "" {
-		return reply{}, errors.New("an empty line")
-	}
-	kind, rest := line[0], line[1:]
-	switch kind {
-	case '+', ':':
-		return reply{text: rest}, nil
-	case '-':
-		return reply{err: refusalOf(rest)}, nil
-	case '_':
-		return reply{null: true}, nil
-	}
-	n, err := strconv.Atoi(rest)
-	switch {
-	case err != nil:
-		return reply{}, fmt.Errorf("an answer that begins with %.20q", line)
-	case n < 0:
-		return reply{null: true}, nil
-	case kind == '$' && n <= maxReply:
-		b, err := readBytes(d.in, n+2)
-		if err != nil {
-			return reply{}, err
-		}
-		return reply{text: string(b[:n])}, nil
-	case kind == '*' && n <= maxReplyItems && depth < maxReplyDepth:
-		var r reply
-		for range n {
-			item, err := d.reply(depth + 1)
-			if err != nil {
-				return reply{}, err
-			}
-			r.items = append(r.items, item)
-		}
-		return r, nil
-	}
-	return reply{}, fmt.Errorf("an answer that begins with %.20q", line)
-}
-
-// readBytes reads so many bytes. It holds no more than have arrived.
-func readBytes(in io.Reader, n int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(in, int64(n)))
-	if err == nil && len(b) < n {
-		err = io.ErrUnexpectedEOF
-	}
-	return b, err
 }
 
 // harmless are the first words of errors that say that nothing was changed.

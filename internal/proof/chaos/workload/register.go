@@ -215,7 +215,7 @@ func registerByRESP(ctx context.Context, d *doorConn, op *Op) error {
 	if err != nil {
 		return refusedf("get: %w", err)
 	}
-	op.Got = got.text
+	op.Got = got.Text
 	if op.Kind == "get" {
 		return nil
 	}
@@ -231,7 +231,7 @@ func registerByRESP(ctx context.Context, d *doorConn, op *Op) error {
 		}
 	}
 	done, err := d.command(ctx, "EXEC")
-	if err == nil && done.null {
+	if err == nil && done.Null {
 		return refusedf("somebody else has written: %w", grid.ErrConflict)
 	}
 	return err
