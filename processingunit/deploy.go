@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // Deploy opens the unit's spaces, registers its handlers on the embedded member and starts its
@@ -24,8 +25,8 @@ func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
 func (u *Unit) DeployWorkers(ctx context.Context, g *grid.Grid) error { return u.deploy(ctx, g, false) }
 
 func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
-	g.Host().Expect(u.name, true)
-	defer g.Host().Expect(u.name, false)
+	engine.Host(g).Expect(u.name, true)
+	defer engine.Host(g).Expect(u.name, false)
 	u.mu.Lock()
 	again := u.mu.deploying
 	u.mu.deploying = true
@@ -35,7 +36,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	}
 	err := u.setUp(ctx, g)
 	if err == nil {
-		g.Host().Deployments.Step(u.name, "it runs its OnReady hooks")
+		engine.Host(g).Deployments.Step(u.name, "it runs its OnReady hooks")
 		err = u.runReadyHooks(ctx, g)
 	}
 	var unhealthy error
@@ -55,23 +56,23 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	if err != nil {
 		u.mu.g, u.mu.deploying = nil, false
 		u.closeViews()
-		g.Host().Deployments.Step(u.name, "its deployment has failed")
+		engine.Host(g).Deployments.Step(u.name, "its deployment has failed")
 		return err
 	}
 	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g)
-	g.Host().Deployments.End(u.name)
+	engine.Host(g).Deployments.End(u.name)
 	return nil
 }
 
 // setUp creates what the unit needs in the grid. Every step is idempotent, so any process may
 // repeat it.
 func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
-	g.Host().Deployments.Step(u.name, "it waits for the grid")
-	if err := g.Router().Ready(ctx); err != nil {
+	engine.Host(g).Deployments.Step(u.name, "it waits for the grid")
+	if err := engine.Router(g).Ready(ctx); err != nil {
 		return err
 	}
 	for _, step := range u.setups {
-		g.Host().Deployments.Step(u.name, "it opens its spaces")
+		engine.Host(g).Deployments.Step(u.name, "it opens its spaces")
 		err := step(ctx, g)
 		for isTransient(err) && sleep(ctx, retryPause) {
 			err = step(ctx, g)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -46,7 +47,7 @@ type claimRunner func(*grid.Claim) (returned <-chan struct{})
 // fetch starts goroutines that call run for the entries of a space, until the unit stops.
 func (w *worker) fetch(queue string, run claimRunner) {
 	f := &jobFetcher{worker: w, space: queue, run: run, free: semaphore.NewWeighted(int64(w.options.Workers)), poller: semaphore.NewWeighted(1)}
-	if def, ok := w.g.Router().State().Space(queue); ok {
+	if def, ok := engine.Router(w.g).State().Space(queue); ok {
 		f.prepared.Store(uint64(def.ID))
 	}
 	for range min(w.options.Workers, maxFetchers) {
@@ -81,7 +82,7 @@ func (f *jobFetcher) claim(wait time.Duration) bool {
 	if f.free.Acquire(f.taking, 1) != nil {
 		return false
 	}
-	gate := &f.g.Host().Jobs
+	gate := &engine.Host(f.g).Jobs
 	if !gate.EnterWhenOpen(f.taking) {
 		f.free.Release(1)
 		return false
@@ -132,7 +133,7 @@ func (f *jobFetcher) start(c *grid.Claim, gate *hosting.JobGate) {
 // prepareAgain gives a queue that was dropped and created again its limit on attempts and its dead-letter space. Without
 // them a failing job would be retried for ever. After an error, the next request for work tries again.
 func (f *jobFetcher) prepareAgain() {
-	def, ok := f.g.Router().State().Space(f.space)
+	def, ok := engine.Router(f.g).State().Space(f.space)
 	before := f.prepared.Load()
 	if !ok || uint64(def.ID) == before || !f.prepared.CompareAndSwap(before, uint64(def.ID)) {
 		return
@@ -147,10 +148,10 @@ func (f *jobFetcher) prepareAgain() {
 // be claimed. failed is the error of the last request for work.
 func (f *jobFetcher) checkSpace(failed error) (stopped bool) {
 	if errors.Is(failed, space.ErrArchived) || errors.Is(failed, grid.ErrReadOnly) || errors.Is(failed, grid.ErrNoSpace) {
-		_ = f.g.Router().Refresh(f.taking) // without the new definition, the error itself is logged
+		_ = engine.Router(f.g).Refresh(f.taking) // without the new definition, the error itself is logged
 	}
 	now, before := jobstate.Missing(), f.obstacle.Load()
-	if def, ok := f.g.Router().State().Space(f.space); ok {
+	if def, ok := engine.Router(f.g).State().Space(f.space); ok {
 		now = jobstate.ObstacleOf(def)
 	}
 	switch same := now == before || now != nil && before != nil && *now == *before; {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -117,7 +118,7 @@ func (u *Unit) checkReady(ctx context.Context) error {
 
 // host hands the unit to the dispatcher of g, and starts its readiness checks. The caller holds u.mu.
 func (u *Unit) host(g *grid.Grid, handles bool, unhealthy error) (*dispatch.Hosted, error) {
-	host, c, parts, views := g.Host(), &u.config, &u.instance, slices.Clone(u.mu.views)
+	host, c, parts, views := engine.Host(g), &u.config, &u.instance, slices.Clone(u.mu.views)
 	spec := dispatch.Spec{
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -40,7 +41,7 @@ func (w *worker) failClaim(c *grid.Claim, id string, cause error, changes []grid
 
 // attemptLimit returns after how many attempts a job moves to the dead-letter space, or 0 if it never does.
 func (w *worker) attemptLimit(c *grid.Claim) int {
-	if def, ok := w.g.Router().State().Space(c.Space); ok && def.DeadLetter != 0 && w.g.SpaceName(def.DeadLetter) != "" {
+	if def, ok := engine.Router(w.g).State().Space(c.Space); ok && def.DeadLetter != 0 && w.g.SpaceName(def.DeadLetter) != "" {
 		return def.MaxAttempts
 	}
 	return 0

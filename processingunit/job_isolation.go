@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -28,7 +29,7 @@ func (w *worker) interruption(c *grid.Claim) *jobstate.Failure {
 // runAlone calls attempt once no other job of the process is running, and keeps others from starting until it returns. If
 // another job is ahead of this one, or the unit stops, it releases the claim instead.
 func (w *worker) runAlone(c *grid.Claim, id string, attempt func()) {
-	gate := &w.g.Host().Jobs
+	gate := &engine.Host(w.g).Jobs
 	if alone := gate.Reserve(); alone != nil {
 		defer gate.Reopen()
 		if w.awaitTurn(c, alone) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/live"
 )
 
@@ -75,7 +76,7 @@ func (u *Unit) live(name string, origins []string, login func(*http.Request) (li
 		if def.Shape != space.ShapeFields {
 			return fmt.Errorf("space %q may hold entries without fields, so a live route cannot filter it: use a space of the shape fields", name)
 		}
-		config.Grid, config.Logger = g, cmp.Or(u.config.Logger, g.Host().Logger(), slog.New(slog.DiscardHandler)).With("unit", u.name)
+		config.Grid, config.Logger = g, cmp.Or(u.config.Logger, engine.Host(g).Logger(), slog.New(slog.DiscardHandler)).With("unit", u.name)
 		route.Store(live.NewRoute(config))
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -47,9 +48,9 @@ func (e *endedViews) first() error {
 // openingView notes that the deployment waits for a view, and returns the context with which to open it so that it is
 // opened again after it has ended.
 func (u *Unit) openingView(ctx context.Context, g *grid.Grid, name string) context.Context {
-	g.Host().Deployments.Step(u.name, fmt.Sprintf("it loads the view of space %q", name))
+	engine.Host(g).Deployments.Step(u.name, fmt.Sprintf("it loads the view of space %q", name))
 	u.endedViews.set(name, nil) // an earlier deployment may have failed
-	log := cmp.Or(u.config.Logger, g.Host().Logger(), slog.New(slog.DiscardHandler)).With("unit", u.name, "space", name)
+	log := cmp.Or(u.config.Logger, engine.Host(g).Logger(), slog.New(slog.DiscardHandler)).With("unit", u.name, "space", name)
 	return hosting.WithReopening(ctx, func(err error) {
 		switch changed := u.endedViews.set(name, err); {
 		case changed && err != nil:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -51,7 +52,7 @@ func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
 	c.leaving, c.endLeaving = context.WithCancelCause(context.Background())
 	c.working, c.endWorking = context.WithCancelCause(c.leaving)
 	c.taking, c.endTaking = context.WithCancelCause(hosting.WithOptions(c.working, hosting.Options{Uncounted: true})) // polls are not traffic
-	if len(u.workers) > 0 && g.Host().OnStop(c.stop) {
+	if len(u.workers) > 0 && engine.Host(g).OnStop(c.stop) {
 		for _, start := range u.workers {
 			start(c)
 		}
@@ -93,7 +94,7 @@ type worker struct {
 }
 
 func (c *workerPool) worker(kind hosting.Kind, name string, o WorkOptions) *worker {
-	return &worker{workerPool: c, task: c.g.Host().Task(c.unit.name, kind, name, c.unit.config.Logger), options: o}
+	return &worker{workerPool: c, task: engine.Host(c.g).Task(c.unit.name, kind, name, c.unit.config.Logger), options: o}
 }
 
 // attempt runs application code and records the outcome in the metrics. It returns when the code

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/backup/location"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
@@ -90,7 +91,7 @@ describes the URL.`,
 				return cli.Usagef("%w", err)
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				if !c.Flags().Changed("max-lag") && seal.ParseSite(g.Router().State().Backups()).Name != "" {
+				if !c.Flags().Changed("max-lag") && seal.ParseSite(engine.Router(g).State().Backups()).Name != "" {
 					old, err := manage.Sites{Grid: g}.Definition(ctx)
 					if err != nil {
 						return fmt.Errorf("nothing was changed, because the --max-lag to keep cannot be read: %w", err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/status/profile"
 )
@@ -54,7 +55,7 @@ func (a *app) profileCommand() *cobra.Command {
 
 // fetchProfile asks through the member port, so it needs no HTTP port and works with every kind of login.
 func fetchProfile(ctx context.Context, g *grid.Grid, member string, q profile.Request) (b []byte, err error) {
-	if _, ok := g.Router().State().Member(grid.MemberID(member)); !ok {
+	if _, ok := engine.Router(g).State().Member(grid.MemberID(member)); !ok {
 		return nil, manage.NoMember(member)
 	}
 	answer, err := g.Inspect(ctx, grid.MemberID(member), q.Topic())

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 const (
@@ -71,7 +72,7 @@ func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
 	for {
 		l := deadLetters(askAll[[]grid.SinkStatus](ctx, g, "sinks"), sink)
 		switch {
-		case l.partitions >= len(g.Router().State().Table):
+		case l.partitions >= len(engine.Router(g).State().Table):
 			if l.err(sink) != nil && settledMeanwhile(ctx, g, sink) {
 				return nil
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
@@ -260,7 +261,7 @@ func checkSink(kind, config string) error {
 
 // checkSinkLevel refuses settings that older members of the cluster could not read.
 func checkSinkLevel(g *grid.Grid, kind, config string) error {
-	if err := sinkkinds.CheckLevel(g.Router().State().Level, kind, config); err != nil {
+	if err := sinkkinds.CheckLevel(engine.Router(g).State().Level, kind, config); err != nil {
 		return cli.Usagef("%v", err)
 	}
 	return nil

@@ -6,11 +6,12 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // noteMemoryOnly warns that a search has left out the entries on disk, or the rows in a database.
 func (a *app) noteMemoryOnly(g *grid.Grid, space string) {
-	if def, ok := g.Router().State().Space(space); ok && def.Source.OnMiss {
+	if def, ok := engine.Router(g).State().Space(space); ok && def.Source.OnMiss {
 		a.Notef("warning: only the entries in memory were searched, because space %q loads its rows on a miss: query the database for all", space)
 		return
 	}
@@ -28,7 +29,7 @@ func (a *app) noteWarning(text string) {
 // warning, which would say the same again.
 func (a *app) withSearch(ctx context.Context, search func(context.Context, *grid.Grid) error) error {
 	return a.WithGrid(ctx, func(ctx context.Context, g *grid.Grid) error {
-		g.Host().SetLogger(slog.New(slog.DiscardHandler))
+		engine.Host(g).SetLogger(slog.New(slog.DiscardHandler))
 		return search(ctx, g)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // readLocal prints the entries under some keys without asking the leaders.
@@ -21,7 +22,7 @@ func (a *app) readLocal(ctx context.Context, name string, keys []string) error {
 			l.Partition, l.Space, l.Key = def.PartitionOf([]byte(k), g.Partitions()), def.ID, []byte(k)
 			lookups[i] = l
 		}
-		g.Router().Read(ctx, cluster.Local, lookups)
+		engine.Router(g).Read(ctx, cluster.Local, lookups)
 		return a.showResults(name, keys, func(i int) (space.Result, error) {
 			l := lookups[i]
 			if l.Err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -116,7 +117,7 @@ func readReaderConfig(flag string) (string, error) {
 
 // knownReader returns nil if there is no reader of that name.
 func knownReader(g *grid.Grid, name string) *cluster.Reader {
-	known := g.Router().State().Readers
+	known := engine.Router(g).State().Readers
 	if at := slices.IndexFunc(known, func(r cluster.Reader) bool { return r.Name == name }); at >= 0 {
 		return &known[at]
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
@@ -40,7 +41,7 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 			}
 			var pruned source.Pruned
 			err := a.withReader(c, args[0], func(ctx context.Context, g *grid.Grid) (err error) {
-				if source.Owner(keep) == source.OwnerDatabase && !force && seal.ParseSite(g.Router().State().Backups()).Generation > 1 {
+				if source.Owner(keep) == source.OwnerDatabase && !force && seal.ParseSite(engine.Router(g).State().Backups()).Generation > 1 {
 					return &space.Error{
 						Code: space.CodeConflict, Detail: "--keep database would delete what clients have written since this site was promoted; nothing was changed",
 						Hint: "run spacegrid site recover and then --keep grid, or accept that loss with --force",

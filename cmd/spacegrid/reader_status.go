@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -89,7 +90,7 @@ func (a *app) showReaders(all []grid.ReaderStatus) error {
 
 // showReadersAfterSinks adds the readers, if there are any, to the status of the pump.
 func (a *app) showReadersAfterSinks(ctx context.Context, g *grid.Grid) error {
-	if len(g.Router().State().Readers) == 0 {
+	if len(engine.Router(g).State().Readers) == 0 {
 		return nil
 	}
 	all, err := g.Readers(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/admin/tail"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
@@ -71,7 +72,7 @@ func (a *app) saveTail(ctx context.Context, s *comparedSite) error {
 		return err
 	}
 	ended, ok := head.Primary.Ending(s.def.Generation)
-	switch own := s.grid.Router().State().Cluster.String(); {
+	switch own := engine.Router(s.grid).State().Cluster.String(); {
 	case head.Cluster != own:
 		return cli.Usagef("%s has no backup of this grid (check --from)", s.repository.Place)
 	case head.Primary.Generation <= s.def.Generation:

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -28,7 +29,7 @@ type told[T any] struct {
 
 // askAll asks every member of the cluster about itself.
 func askAll[T any](ctx context.Context, g *grid.Grid, what string) []told[T] {
-	members := g.Router().State().Members
+	members := engine.Router(g).State().Members
 	all := make([]told[T], len(members))
 	var wg sync.WaitGroup
 	for i := range members {
@@ -45,7 +46,7 @@ func askAll[T any](ctx context.Context, g *grid.Grid, what string) []told[T] {
 }
 
 func ask(ctx context.Context, g *grid.Grid, id cluster.MemberID, what string, answer any) error {
-	svc, err := g.Router().Member(ctx, id)
+	svc, err := engine.Router(g).Member(ctx, id)
 	if err != nil {
 		return err
 	}

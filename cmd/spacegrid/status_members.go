@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 func (a *app) membersCommand() *cobra.Command {
@@ -37,7 +38,7 @@ func (a *app) members(ctx context.Context, g *grid.Grid) error {
 	var views []view
 	heard := gossipOf(ctx, g)
 	t := &cli.Table{Header: []string{"NAME", "STATE", "VOTER", "MEMBERS", "REDIS", "HTTP", "ZONE", "GOSSIP"}}
-	for _, m := range g.Router().State().Members {
+	for _, m := range engine.Router(g).State().Members {
 		gossip := cmp.Or(heard[string(m.ID)], "unknown")
 		views = append(views, view{string(m.ID), m.State.String(), m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone, gossip})
 		t.Add(m.ID, m.State, m.Voter, m.Peer, m.RESP, m.HTTP, m.Zone, gossip)
@@ -52,7 +53,7 @@ func gossipOf(ctx context.Context, g *grid.Grid) map[string]string {
 	heard := map[string]string{}
 	var first sync.Once
 	var asking sync.WaitGroup
-	for _, m := range g.Router().State().Members {
+	for _, m := range engine.Router(g).State().Members {
 		asking.Go(func() {
 			var all []struct {
 				Name   string `json:"member"`

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // upgradeView is how far the members are with an upgrade. Its fields are for scripts too.
@@ -111,7 +112,7 @@ func upgradeOf(ctx context.Context, g *grid.Grid) (v *upgradeView, by cluster.Se
 			continue
 		}
 		one := upgradeMember{Name: m.ID, State: memberAway}
-		svc, failed := g.Router().Member(ctx, m.ID)
+		svc, failed := engine.Router(g).Member(ctx, m.ID)
 		if failed == nil {
 			var b []byte
 			if b, failed = svc.Inspect(ctx, "upgrade"); failed == nil {

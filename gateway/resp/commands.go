@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/internal/cmdstats"
 	"github.com/spacegrid/spacegrid/gateway/internal/slowlog"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
@@ -179,16 +180,16 @@ func NewCommands(config CommandsConfig) *Commands {
 	}
 	orDefault(&config.Port, 7379)
 	h := &Commands{config: config, grid: config.Grid, table: NewTable(), started: time.Now(), runID: newRunID(), scriptTimeout: scriptTime}
-	h.blocked.waiters.Poll = config.Grid.Router().PollStructure
+	h.blocked.waiters.Poll = engine.Router(config.Grid).PollStructure
 	h.masters.commands = h
 	h.scans = admission.NewLongWork(admission.LongWorkSlots(), pageLease)
 	h.meters = metersOf(config.Grid)
 	h.uptime, h.slowLog = func() time.Duration { return time.Since(h.started) }, slowlog.New()
 	h.initStats()
-	h.gate = config.Grid.Gate()
-	h.bus, _ = h.grid.Host().PubSub().(*pubsub.Bus)
-	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: h.grid.Host().Keyspace()}
-	h.transactions = h.grid.Host().PortCounts()
+	h.gate = engine.Gate(config.Grid)
+	h.bus, _ = engine.Host(h.grid).PubSub().(*pubsub.Bus)
+	h.feed = keyFeed{grid: h.grid, bus: h.bus, keyspace: engine.Host(h.grid).Keyspace()}
+	h.transactions = engine.Host(h.grid).PortCounts()
 	if h.grid.Node() != nil {
 		monitor := h.grid.Node().Monitor()
 		h.scriptMemory, h.admission = monitor.Limits.Scripts, monitor.Admission

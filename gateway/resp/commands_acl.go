@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -47,7 +48,7 @@ func aclSetUser(cs *connState, c Command) {
 	if err == nil {
 		q.Name = string(c.Args[2])
 		// Older members cannot read rules for channels, and clients send these modifiers by default.
-		if rules, reset := channelRules(c.Args[3:]); cs.commands.grid.Router().State().Level >= space.LevelStructures {
+		if rules, reset := channelRules(c.Args[3:]); engine.Router(cs.commands.grid).State().Level >= space.LevelStructures {
 			q.Grant, q.RevokeChannels = append(q.Grant, rules...), reset
 		}
 		_, err = cs.login.who.Administer(cs.ctx, q)

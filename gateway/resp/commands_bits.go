@@ -7,6 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/bitfield"
 )
 
@@ -291,7 +292,7 @@ const maxOpsBeforeBits = 16
 // limitBits keeps a pipeline's batch short below space.LevelStrict, where a partition fails a change of bits by
 // itself once the command has used up its budget. It never runs the command.
 func limitBits(cs *connState, _ Command) bool {
-	if cs.batch != nil && cs.batch.Len() >= maxOpsBeforeBits && cs.commands.grid.Router().State().Level < space.LevelStrict {
+	if cs.batch != nil && cs.batch.Len() >= maxOpsBeforeBits && engine.Router(cs.commands.grid).State().Level < space.LevelStrict {
 		cs.flush()
 	}
 	return false

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
@@ -62,7 +63,7 @@ func (cs *connState) noteDeclaredKeys(c Command) {
 
 // knownSpace returns the space of a database, if this member knows of one. It does not block.
 func (cs *connState) knownSpace(db int) (space.ID, bool) {
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	if id := cs.spaces.ids[db]; id != 0 && cs.spaces.version == state.Version {
 		return id, true
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // The CLUSTER commands present the partition table in the terms of Redis Cluster. A group's leader
@@ -45,7 +46,7 @@ func nodesOfCluster(cs *connState, c Command) {
 // clustered reports whether the grid is presented to clients as a cluster. A grid that is still
 // forming counts as one.
 func (h *Commands) clustered() bool {
-	return h.config.ClusterMode || len(h.grid.Router().State().Members) != 1
+	return h.config.ClusterMode || len(engine.Router(h.grid).State().Members) != 1
 }
 
 // clusterWord returns yes if the grid is presented as a cluster, and otherwise no.
@@ -96,7 +97,7 @@ type slotRange struct {
 // ownership returns the slot ranges in order. Each range belongs to one group. Members without a
 // Redis address are omitted.
 func (h *Commands) ownership(ctx context.Context) []slotRange {
-	state := h.grid.Router().State()
+	state := engine.Router(h.grid).State()
 	now := h.status.get(ctx, h)
 	members := map[string]clusterNode{}
 	for i := range state.Members {
@@ -263,7 +264,7 @@ func clusterNodes(cs *connState, _ Command) {
 }
 
 func clusterInfo(cs *connState, _ Command) {
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	assigned := 0
 	for p, g := range state.Table {
 		if g != 0 {
@@ -301,7 +302,7 @@ func countKeysInSlot(cs *connState, c Command) {
 		cs.replyNoSpace(err, func() { cs.out.Int(0) })
 		return
 	}
-	home, together := cs.commands.grid.Router().State().Home(id)
+	home, together := engine.Router(cs.commands.grid).State().Home(id)
 	if !together {
 		home = space.PartitionOfSlot(uint16(slot), cs.commands.grid.Partitions())
 	}

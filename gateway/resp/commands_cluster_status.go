@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -52,7 +53,7 @@ func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus
 			members = append(members, id)
 		}
 	}
-	groups := len(h.grid.Router().State().Groups)
+	groups := len(engine.Router(h.grid).State().Groups)
 	for asked := 0; asked < min(len(members), statusMaxMembers) && len(s.last.leaders) < groups; asked++ {
 		s.last.ask(ctx, h.grid, members[asked])
 	}

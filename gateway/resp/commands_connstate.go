@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -546,7 +547,7 @@ func databaseName(db int) string {
 // to. This member may not know of a new space yet, so absence is confirmed with the cluster. That
 // fails with ErrUnavailable if the cluster does not respond.
 func (cs *connState) spaceOf(db int) (space.ID, error) {
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	if cs.spaces.version != state.Version {
 		cs.spaces.version, cs.spaces.ids = state.Version, [Databases]space.ID{}
 		clear(cs.spaces.modes[:])
@@ -593,7 +594,7 @@ func (cs *connState) createSpace(db int) (space.ID, error) {
 	if cs.login.who.May(access.Need{Right: access.Read, Name: databaseName(db), Some: true}) == nil {
 		defer cs.asMember()() // users expect every database to exist
 	}
-	level := cs.commands.grid.Router().State().Level
+	level := engine.Router(cs.commands.grid).State().Level
 	def, err := cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: databaseName(db), Shape: space.ShapeAny, LargeHashes: level >= space.LevelStructures})
 	if err == nil {
 		cs.spaces.ids[db], cs.spaces.hashLimits[db] = def.ID, redisdata.HashLimit(&def, level)

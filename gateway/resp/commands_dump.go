@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
@@ -154,7 +155,7 @@ func (cs *connState) parseRestore(c Command) (r restoration, refusal string) {
 // restoreTarget returns the selected database, or what its first write makes it.
 func (cs *connState) restoreTarget() (redisdata.Database, error) {
 	g, number := cs.commands.grid, cs.session.DB()
-	db := redisdata.NewDatabase(number, g.Router().State().Level)
+	db := redisdata.NewDatabase(number, engine.Router(g).State().Level)
 	if _, err := cs.spaceOf(number); isNotFound(err) {
 		return db, nil
 	}

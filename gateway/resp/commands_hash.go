@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
@@ -355,7 +356,7 @@ func stageHDel(cs *connState, c Command) {
 		cs.addReply(c, cs.decline(err), 1, answerHDel)
 		return
 	}
-	if cs.spaces.hashLimits[cs.session.DB()] > 0 || !cs.inEventual() && cs.commands.grid.Router().State().Level >= space.LevelStrict {
+	if cs.spaces.hashLimits[cs.session.DB()] > 0 || !cs.inEventual() && engine.Router(cs.commands.grid).State().Level >= space.LevelStrict {
 		op := changeHash(c.Args[1], 0, mutations)
 		op.Limit = structure.WhenTooLarge // with a limit, the partition removes an emptied hash
 		cs.addReply(c, cs.do(op), 1, answerHDel)
@@ -432,7 +433,7 @@ func stageHIncrByFloat(cs *connState, c Command) {
 // decimalField returns the declaration of a hash's field in the selected database, if it is a decimal.
 func (cs *connState) decimalField(name []byte) (space.Field, bool) {
 	id, err := cs.spaceOf(cs.session.DB())
-	def, ok := cs.commands.grid.Router().State().SpaceByID(id)
+	def, ok := engine.Router(cs.commands.grid).State().SpaceByID(id)
 	if err != nil || !ok {
 		return space.Field{}, false
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/hyperloglog"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -42,7 +43,7 @@ func hyperLogLogCommands() commandSet {
 
 // checkLevelEviction returns an error until the grid is at space.LevelEviction.
 func (cs *connState) checkLevelEviction() error {
-	if cs.commands.grid.Router().State().Level < space.LevelEviction {
+	if engine.Router(cs.commands.grid).State().Level < space.LevelEviction {
 		return errBelowLevelEviction
 	}
 	return nil

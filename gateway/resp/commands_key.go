@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // Generic commands, which work on keys of any type.
@@ -424,7 +425,7 @@ func (cs *connState) clearDatabase(db int) error {
 	case err != nil:
 		return err
 	}
-	if def, ok := cs.commands.grid.Router().State().SpaceByID(id); ok && def.Archives() {
+	if def, ok := engine.Router(cs.commands.grid).State().SpaceByID(id); ok && def.Archives() {
 		return cs.clearByKeys(id)
 	}
 	return cs.clearSpace(id)

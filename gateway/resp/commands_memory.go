@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -34,7 +35,7 @@ type memoryChange struct {
 // memoryDefinition returns the definition that has the settings of the selected database. If that does not exist yet, it is one
 // that the database will inherit from, or else empty.
 func (cs *connState) memoryDefinition() *space.Definition {
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	if def, ok := state.Space(databaseName(cs.session.DB())); ok {
 		return def
 	}
@@ -56,7 +57,7 @@ func (cs *connState) memorySettings() (limit uint64, policy space.Eviction) {
 
 // countedMemory returns the bytes that count against the selected database's limit, or 0 if it has none with a policy.
 func (cs *connState) countedMemory() uint64 {
-	if e := cs.commands.grid.Host().Eviction(); e != nil {
+	if e := engine.Host(cs.commands.grid).Eviction(); e != nil {
 		return uint64(e.Counted(cs.memoryDefinition().ID))
 	}
 	return 0
@@ -64,7 +65,7 @@ func (cs *connState) countedMemory() uint64 {
 
 // evictedKeys returns how many entries this member's replicas have evicted since it started.
 func (h *Commands) evictedKeys() uint64 {
-	if e := h.grid.Host().Eviction(); e != nil {
+	if e := engine.Host(h.grid).Eviction(); e != nil {
 		return e.Evicted()
 	}
 	return 0
@@ -101,7 +102,7 @@ func (cs *connState) setMemory(m memoryChange) (refusal string) {
 	if cs.changesNothing(m) {
 		return ""
 	}
-	eviction := cs.commands.grid.Host().Eviction()
+	eviction := engine.Host(cs.commands.grid).Eviction()
 	if eviction == nil {
 		return "ERR maxmemory and its policy can be set only on the Redis port of a member; nothing was changed"
 	}
@@ -123,7 +124,7 @@ func (cs *connState) changesNothing(m memoryChange) bool {
 	if m.limit != nil && *m.limit != 0 && uint64(*m.limit) != cs.commands.maxMemory() || m.policy != nil && m.policy.Deletes() {
 		return false
 	}
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	for db := 0; db < Databases && m != (memoryChange{}); db++ {
 		if def, ok := state.Space(databaseName(db)); ok && def.Evict != space.EvictToArchive {
 			return false
@@ -176,7 +177,7 @@ func (cs *connState) withNoTouch(on bool, stage func()) {
 
 // objectNumber returns the reply to OBJECT FREQ, IDLETIME or REFCOUNT if the key exists.
 func (cs *connState) objectNumber(c Command) (n int64, refusal string) {
-	def, eviction := cs.memoryDefinition(), cs.commands.grid.Host().Eviction()
+	def, eviction := cs.memoryDefinition(), engine.Host(cs.commands.grid).Eviction()
 	frequency := isWord(c.Args[1], "FREQ")
 	switch {
 	case frequency && (!def.Evict.ByFrequency() || eviction == nil):

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
@@ -95,7 +96,7 @@ func unbatchedMSet(cs *connState, c Command) bool {
 			cs.refuse(errorText(err))
 			return true
 		}
-		level := cs.commands.grid.Router().State().Level
+		level := engine.Router(cs.commands.grid).State().Level
 		if level >= space.LevelAtomic && c.Size() <= joinedBytes && cs.isOneCommand([]Command{c}, nil) {
 			return false
 		}

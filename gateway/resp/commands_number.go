@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -56,7 +57,7 @@ func isWord(arg []byte, word string) bool {
 // space.LevelEviction on it has the text, so that the sum has the precision of Redis. A field that is declared as an
 // integer keeps the float, which the grid converts.
 func (cs *connState) floatAddition(f float64, text, field []byte) space.Mutation {
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	def, _ := state.Space(databaseName(cs.session.DB()))
 	isInteger := func(d space.Field) bool { return d.Type == predicate.Int && d.Path == string(field) }
 	if state.Level < space.LevelEviction || math.IsInf(f, 0) || def != nil && slices.ContainsFunc(def.Fields, isInteger) {

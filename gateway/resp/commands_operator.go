@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -54,7 +55,7 @@ func waitForDisks(cs *connState, c Command) {
 
 // copiesOnDisk returns how many members have a committed write on disk at least, whichever its group.
 func (h *Commands) copiesOnDisk() (least int) {
-	groups := h.grid.Router().State().Groups
+	groups := engine.Router(h.grid).State().Groups
 	for i := range groups {
 		if groups[i].Durability.String() != "disk" {
 			return 0

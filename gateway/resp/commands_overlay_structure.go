@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
@@ -121,7 +122,7 @@ func (ov *txnOverlay) changeHash(c *entryCopy, op space.Op) (space.Result, error
 	limit := op.Limit
 	op.Limit = 0
 	old, code := ov.scratch.Get(c.space, c.key)
-	if ov.cs.commands.grid.Router().State().Level >= space.LevelStructures && ov.defs[c.space].CheckStructures() == nil &&
+	if engine.Router(ov.cs.commands.grid).State().Level >= space.LevelStructures && ov.defs[c.space].CheckStructures() == nil &&
 		(code == space.OK && old.Kind == space.KindFields || code != space.OK && op.Flags&space.FlagCreate != 0) {
 		changed, err := space.Mutate(space.KindFields, old.Value, op.Mutations)
 		if errors.Is(err, space.ErrTooLarge) || err == nil && structure.Outgrown(changed, limit) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // This file selects the commands of a pipeline that share a commit: see commands_pipeline_commit.go. The selection has
@@ -83,7 +84,7 @@ func (cs *connState) mayShareCommits() bool {
 	if cs.replies >= skipsNext { // the reply of one command is to be left out
 		return false
 	}
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	def, exists := state.Space(databaseName(cs.session.DB()))
 	return exists && def.Mode != space.Eventual && state.Level >= space.LevelStructures
 }

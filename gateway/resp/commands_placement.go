@@ -4,11 +4,12 @@ import (
 	"cmp"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // partitionOf returns the partition that holds a key of a space.
 func (cs *connState) partitionOf(id space.ID, key []byte) space.PartitionID {
-	return cs.commands.grid.Router().State().PartitionOf(id, key)
+	return engine.Router(cs.commands.grid).State().PartitionOf(id, key)
 }
 
 // partitionSet tells whether keys share a partition. The zero value is empty.
@@ -27,7 +28,7 @@ func (cs *connState) addKeys(s *partitionSet, db int, keys ...[]byte) {
 	if len(keys) == 0 {
 		return
 	}
-	state := cs.commands.grid.Router().State()
+	state := engine.Router(cs.commands.grid).State()
 	def, ok := state.Space(databaseName(db))
 	if !ok {
 		def = &space.Definition{}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
@@ -224,7 +225,7 @@ func (cs *connState) countsShard(channel string) bool {
 // leadsSlotOf reports whether CLUSTER SLOTS names no other member for the slot of a channel.
 func (cs *connState) leadsSlotOf(channel string) bool {
 	h, slot := cs.commands, int(space.Slot([]byte(channel)))
-	if len(h.grid.Router().State().Members) <= 1 {
+	if len(engine.Router(h.grid).State().Members) <= 1 {
 		return true
 	}
 	return !slices.ContainsFunc(h.ownership(cs.ctx), func(r slotRange) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
@@ -114,7 +115,7 @@ func (cs *connState) evalOnLeader(c Command) (*txnReplies, error) {
 // is nil if it must run in this port, or if the command is wrong.
 func (cs *connState) leaderRoute(c Command) (s *script, key []byte) {
 	h := cs.commands
-	state := h.grid.Router().State()
+	state := engine.Router(h.grid).State()
 	def, exists := state.Space(databaseName(cs.session.DB()))
 	keys, _, refusal := splitEval(c)
 	switch {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -111,7 +112,7 @@ func (f *masterFinder) current(ctx context.Context) masterView {
 // look asks this member for the leader, or some replicas of the group if this member is none.
 func (f *masterFinder) look(ctx context.Context) (v masterView) {
 	g, self := f.commands.grid, f.commands.selfName()
-	state := g.Router().State()
+	state := engine.Router(g).State()
 	if len(state.Table) == 0 {
 		return v
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // Commands about the member, its settings and its users.
@@ -76,7 +78,7 @@ func wait(cs *connState, c Command) {
 		return
 	}
 	least := -1
-	groups := cs.commands.grid.Router().State().Groups
+	groups := engine.Router(cs.commands.grid).State().Groups
 	for i := range groups {
 		if n := len(groups[i].Replicas) / 2; least < 0 || n < least {
 			least = n

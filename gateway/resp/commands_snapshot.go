@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
@@ -254,7 +255,7 @@ func (cs *connState) takeSnapshot(commands []Command, watches []watchedKey) bool
 		clear(cs.pending)
 		cs.pending = cs.pending[:0]
 		snap := &readSnapshot{cs: cs}
-		if cs.commands.grid.Router().State().Level >= space.LevelSnapshots {
+		if engine.Router(cs.commands.grid).State().Level >= space.LevelSnapshots {
 			snap.scope = &snapshot.Scope{}
 		}
 		cs.batch = snap

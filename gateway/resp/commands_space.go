@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -285,7 +286,7 @@ func (cs *connState) parseSpaceCommand(c Command, allowed ...string) (def space.
 
 // namedDefinition returns the definition of a SPACE command's space, or nil. The command reports why there is none.
 func (cs *connState) namedDefinition(c Command) *space.Definition {
-	if def, ok := cs.commands.grid.Router().State().Space(string(c.Args[1])); ok {
+	if def, ok := engine.Router(cs.commands.grid).State().Space(string(c.Args[1])); ok {
 		return def
 	}
 	if def, err := cs.commands.grid.Describe(cs.ctx, string(c.Args[1])); err == nil {

@@ -8,6 +8,7 @@ import (
 	"maps"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structop"
 )
@@ -317,7 +318,7 @@ func valuesOf(elements []structure.Element) [][]byte {
 
 // checkLevel returns an error until the grid is at the level of structures.
 func (cs *connState) checkLevel() error {
-	if cs.commands.grid.Router().State().Level < space.LevelStructures {
+	if engine.Router(cs.commands.grid).State().Level < space.LevelStructures {
 		return errOldLevel
 	}
 	return nil

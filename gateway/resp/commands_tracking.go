@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // CLIENT TRACKING and its companions. See trackingTable for why no cached value stays old.
@@ -270,7 +271,7 @@ func (cs *connState) trackKeys(spec *Spec, c Command, db int) {
 // readsView reports whether reads of a database come from the member's view. That may lag behind the
 // feed, so that an old value is read after its invalidation.
 func (cs *connState) readsView(db int) bool {
-	def, ok := cs.commands.grid.Router().State().Space(databaseName(db))
+	def, ok := engine.Router(cs.commands.grid).State().Space(databaseName(db))
 	return ok && (def.Mode == space.Eventual || def.Mode == space.Replicated && cs.readOnly)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // MULTI, EXEC and WATCH.
@@ -202,13 +203,13 @@ func (cs *connState) transact(commands []Command, watches []watchedKey) bool {
 // effect. An error applies to the whole batch.
 func (cs *connState) runAtomically(b *grid.Batch, joint bool) (failed int, err error) {
 	g := cs.commands.grid
-	level := g.Router().State().Level
+	level := engine.Router(g).State().Level
 	joint = joint && level >= space.LevelAtomic && (level >= space.LevelStrict || !cs.buf.changesBits) // see limitBits
 	switch {
 	case cs.declined.outage != nil:
 		err = cs.declined.outage
 	case joint:
-		err = g.RunJoint(cs.ctx, b)
+		err = engine.RunJoint(cs.ctx, g, b)
 	default:
 		err = g.Run(cs.ctx, b)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
@@ -230,7 +231,7 @@ func (f *keyFeed) databaseOf(c *space.Change) int {
 		return db
 	}
 	var name string
-	if def, ok := f.grid.Router().State().SpaceByID(c.Space); ok {
+	if def, ok := engine.Router(f.grid).State().SpaceByID(c.Space); ok {
 		name = def.Name
 	} else if def, err := space.DecodeDefinition(c.Value); c.Op == space.Defined && err == nil {
 		name = def.Name

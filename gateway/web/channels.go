@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
@@ -34,7 +35,7 @@ var (
 )
 
 func (s *Server) collectChannels(out chan<- prometheus.Metric) {
-	bus, ok := s.grid.Host().PubSub().(*pubsub.Bus)
+	bus, ok := engine.Host(s.grid).PubSub().(*pubsub.Bus)
 	if !ok {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
@@ -29,10 +30,10 @@ func (s *Server) checks() []check {
 		{"formed", (*Server).formed},
 		{"member", (*Server).memberReady},
 	}
-	if s.grid.Node() == nil || s.grid.Host().Dispatcher().HasUnits() {
+	if s.grid.Node() == nil || engine.Host(s.grid).Dispatcher().HasUnits() {
 		all = append(all, check{"units", (*Server).unitsReady})
 	}
-	if starting := s.grid.Host().Starting; starting != nil {
+	if starting := engine.Host(s.grid).Starting; starting != nil {
 		all = append(all, check{"apply", func(*Server, context.Context) error { return starting() }})
 	}
 	return all
@@ -42,9 +43,9 @@ func (s *Server) checks() []check {
 // without those, so there only the application's own checks count.
 func (s *Server) unitsReady(context.Context) error {
 	if s.grid.Node() == nil {
-		return s.grid.Host().Ready()
+		return engine.Host(s.grid).Ready()
 	}
-	return s.grid.Host().Dispatcher().Healthy()
+	return engine.Host(s.grid).Dispatcher().Healthy()
 }
 
 func (s *Server) notDraining(context.Context) error {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -96,7 +97,7 @@ func (s *Server) newIdempotent(rt *route, r *http.Request) (*idempotent, error) 
 	if def.Mode == space.Eventual {
 		return nil, invalid("an eventual space takes no Idempotency-Key, which would need a quorum", "leave the header out")
 	}
-	answers, ok := s.grid.Router().State().Space(access.AnswerSpace)
+	answers, ok := engine.Router(s.grid).State().Space(access.AnswerSpace)
 	if !ok {
 		made, err := s.grid.CreateSpace(access.With(ctx, nil), space.Definition{Name: access.AnswerSpace, Shape: space.ShapeFields})
 		if err != nil {
@@ -148,12 +149,12 @@ func (id *idempotent) writeOnce(ctx context.Context, op space.Op, generated bool
 	g := id.s.grid
 	// The command runs with the rights of the process, because users may not touch records.
 	if who := access.From(ctx); who != nil {
-		check := who.Checker(g.Router().State())
+		check := who.Checker(engine.Router(g).State())
 		if err := check.Ops([]space.Op{op}); err != nil {
 			return nil, space.Result{}, err
 		}
 	}
-	named, state := op.Key, g.Router().State()
+	named, state := op.Key, engine.Router(g).State()
 	_, together := state.Home(op.Space)
 	if generated {
 		named = nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -28,7 +29,7 @@ func challenge(w http.ResponseWriter, r *http.Request, p *Problem) {
 // anonymous marks a request as unauthenticated if the grid is secured. Without an identity in its
 // context, the request would run with the rights of the process itself.
 func (s *Server) anonymous(r *http.Request) *http.Request {
-	gate := s.grid.Gate()
+	gate := engine.Gate(s.grid)
 	if gate == nil {
 		return r
 	}
@@ -38,7 +39,7 @@ func (s *Server) anonymous(r *http.Request) *http.Request {
 // authorize authenticates a request and returns it with the user in its context. It returns an
 // error if the login fails or the user lacks the route's right.
 func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
-	gate := s.grid.Gate()
+	gate := engine.Gate(s.grid)
 	if gate == nil {
 		return r, nil
 	}
@@ -61,7 +62,7 @@ func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 // audit records an operator's change in the audit log, because not all such changes pass through
 // the grid's guard.
 func (s *Server) audit(rt *route, r *http.Request, err error) {
-	if s.grid.Gate() != nil && rt.method != http.MethodGet && routeRights[rt.method+" "+rt.path] == access.Operate {
+	if engine.Gate(s.grid) != nil && rt.method != http.MethodGet && routeRights[rt.method+" "+rt.path] == access.Operate {
 		access.From(r.Context()).Audit(fmt.Sprintf("%s %.256s", rt.method, r.URL.Path), err)
 	}
 }
@@ -72,7 +73,7 @@ var (
 )
 
 func (s *Server) collectSecurity(out chan<- prometheus.Metric) {
-	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
+	if gate := engine.Gate(s.grid); gate != nil && gate.Certs() != nil {
 		out <- prometheus.MustNewConstMetric(descExpiry, prometheus.GaugeValue, time.Until(gate.Certs().Status().Expires).Seconds())
 		out <- prometheus.MustNewConstMetric(descRefusals, prometheus.CounterValue, float64(gate.Refused()))
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 )
@@ -42,7 +43,7 @@ func (s *Server) openapi(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) callableHandlers(r *http.Request) (_ catalog.Catalog, incomplete string) {
 	ctx, cancel := context.WithTimeout(r.Context(), handlersTimeout)
 	defer cancel()
-	if gate := s.grid.Gate(); gate != nil {
+	if gate := engine.Gate(s.grid); gate != nil {
 		user, secret := credentialsOf(r)
 		if secret == "" {
 			return nil, "The handlers of units are listed only for a user who has logged in."
@@ -53,7 +54,7 @@ func (s *Server) callableHandlers(r *http.Request) (_ catalog.Catalog, incomplet
 		}
 		ctx = access.With(ctx, who)
 	}
-	all, err := s.grid.Host().Dispatcher().Handlers(ctx)
+	all, err := engine.Host(s.grid).Dispatcher().Handlers(ctx)
 	switch {
 	case err != nil:
 		return nil, "The handlers of units are not listed: " + detail(err)

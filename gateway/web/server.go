@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/live"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -104,7 +105,7 @@ func New(config Config) (*Server, error) {
 	if s.guard, err = newGuard(config.AllowedHosts, config.AllowedOrigins); err != nil {
 		return nil, err
 	}
-	if gate := s.grid.Gate(); gate != nil && gate.Certs() != nil {
+	if gate := engine.Gate(s.grid); gate != nil && gate.Certs() != nil {
 		s.guard.certified = gate.Certs().Names
 	}
 	s.ctx, s.cancel = context.WithCancel(hosting.WithOptions(context.Background(), hosting.Options{ZeroCopy: true}))

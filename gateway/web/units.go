@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/unitcall"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -71,7 +72,7 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 // ids the header means nothing, as to the members of the release before.
 func (s *Server) call(r *http.Request, key, request []byte) ([]byte, error) {
 	ctx, unit, handler, id := r.Context(), r.PathValue("unit"), r.PathValue("handler"), r.Header.Get("Idempotency-Key")
-	router := s.grid.Router()
+	router := engine.Router(s.grid)
 	if id != "" && router.State().Level < space.LevelExact {
 		// This member may be the last to hear of the level.
 		if err := router.Agree(ctx); err != nil {
@@ -95,7 +96,7 @@ func unquoted(id string) string {
 // listUnits says what the functions of units have done in this process. With ?all=true it also names
 // the units of the whole grid, unless too few members answer.
 func (s *Server) listUnits(w http.ResponseWriter, r *http.Request) error {
-	answer := map[string]any{"functions": s.grid.Host().Status()}
+	answer := map[string]any{"functions": engine.Host(s.grid).Status()}
 	if all, _ := strconv.ParseBool(r.URL.Query().Get("all")); all {
 		if signals, err := unitload.All(r.Context(), s.grid); err == nil {
 			answer["units"] = append([]string{}, slices.Sorted(maps.Keys(signals))...)
@@ -114,7 +115,7 @@ var (
 
 // collectUnits publishes what listUnits says.
 func (s *Server) collectUnits(out chan<- prometheus.Metric) {
-	for _, f := range s.grid.Host().Status() {
+	for _, f := range engine.Host(s.grid).Status() {
 		labels := []string{strings.ToValidUTF8(f.Unit, "?"), string(f.Kind), strings.ToValidUTF8(f.Name, "?")}
 		for result, n := range f.Runs {
 			out <- prometheus.MustNewConstMetric(descUnitRuns, prometheus.CounterValue, float64(n), append(labels, result)...)

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
@@ -72,7 +73,7 @@ var (
 // collectLoads publishes what unitLoad says, on a member that has units or workers. Without a signal the
 // series are absent.
 func (s *Server) collectLoads(out chan<- prometheus.Metric) {
-	if !s.grid.Host().Dispatcher().HasUnits() {
+	if !engine.Host(s.grid).Dispatcher().HasUnits() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, scrapeTimeout)

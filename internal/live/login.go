@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -12,7 +13,7 @@ import (
 func (c *socket) logIn(hello *clientFrame) (err error) {
 	user, secret := c.in.user, c.in.secret
 	c.in.user, c.in.secret = "", ""
-	gate := c.server.grid.Gate()
+	gate := engine.Gate(c.server.grid)
 	if gate == nil || c.page != nil { // a page has the rights of the program, within its selection
 		return nil
 	}

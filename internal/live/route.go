@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/console/js"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 const (
@@ -114,7 +115,7 @@ func (rt *Route) subscribe(w http.ResponseWriter, r *http.Request) error {
 	if latest := now.Add(maxLogin - rand.N(maxLogin/5)); selection.Until.IsZero() || selection.Until.After(latest) {
 		selection.Until = latest
 	}
-	cluster := rt.config.Grid.Router().State().Cluster
+	cluster := engine.Router(rt.config.Grid).State().Cluster
 	if cluster.IsZero() {
 		return grid.ErrUnavailable
 	}

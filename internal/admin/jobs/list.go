@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
@@ -72,7 +73,7 @@ type Queue struct {
 func Open(ctx context.Context, g *grid.Grid, name string) (*Queue, error) {
 	def, err := g.Describe(ctx, name)
 	if err == nil && !Supported(g) {
-		err = g.Router().Agree(ctx) // this handle may be the last to learn the level
+		err = engine.Router(g).Agree(ctx) // this handle may be the last to learn the level
 	}
 	switch {
 	case err != nil:
@@ -86,7 +87,7 @@ func Open(ctx context.Context, g *grid.Grid, name string) (*Queue, error) {
 }
 
 // Supported reports whether the grid's level allows jobs to be recorded and managed.
-func Supported(g *grid.Grid) bool { return g.Router().State().Level >= space.LevelStructures }
+func Supported(g *grid.Grid) bool { return engine.Router(g).State().Level >= space.LevelStructures }
 
 func invalid(detail, hint string) error {
 	return &space.Error{Code: space.CodeInvalid, Detail: detail, Hint: hint}

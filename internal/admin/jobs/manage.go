@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
@@ -115,7 +116,7 @@ func (q *Queue) revive(ctx context.Context, e *space.Entry) error {
 }
 
 func (q *Queue) eachDead(ctx context.Context, do func(context.Context, *space.Entry) error) (Outcome, error) {
-	for _, other := range q.g.Router().State().Spaces {
+	for _, other := range engine.Router(q.g).State().Spaces {
 		if q.def.DeadLetter != 0 && other.DeadLetter == q.def.DeadLetter && other.ID != q.def.ID {
 			return Outcome{}, invalid(fmt.Sprintf("queue %q shares its dead-letter space with another queue", q.def.Name), "nothing was changed; name the jobs by key")
 		}

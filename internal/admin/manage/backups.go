@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -29,10 +30,10 @@ type Backups struct{ Grid *grid.Grid }
 // new URL first.
 func (b Backups) Add(ctx context.Context, def schedule.Definition) error {
 	if def.Site != "" || def.MaxLag != 0 { // older members would ignore them
-		if err := b.Grid.Router().Agree(ctx); err != nil {
+		if err := engine.Router(b.Grid).Agree(ctx); err != nil {
 			return err
 		}
-		if level := b.Grid.Router().State().Level; level < schedule.LevelSites {
+		if level := engine.Router(b.Grid).State().Level; level < schedule.LevelSites {
 			return schedule.SiteLevelError(level)
 		}
 	}
@@ -61,7 +62,7 @@ func (b Backups) Resume(ctx context.Context, name string, takeOver bool) error {
 
 // Status returns the status of every backup. A grid below the level has none.
 func (b Backups) Status(ctx context.Context) ([]schedule.Status, error) {
-	if err := b.Grid.Router().Agree(ctx); err != nil || b.Grid.Router().State().Level < space.LevelOperations {
+	if err := engine.Router(b.Grid).Agree(ctx); err != nil || engine.Router(b.Grid).State().Level < space.LevelOperations {
 		return []schedule.Status{}, err
 	}
 	return b.ask(ctx, &schedule.Request{Do: schedule.DoStatus})
@@ -98,7 +99,7 @@ func (b Backups) Now(ctx context.Context, name string) (*schedule.Status, error)
 
 // ask sends a request to a member.
 func (b Backups) ask(ctx context.Context, q *schedule.Request) (all []schedule.Status, err error) {
-	router := b.Grid.Router()
+	router := engine.Router(b.Grid)
 	if err := router.Agree(ctx); err != nil {
 		return nil, err
 	}
@@ -118,7 +119,7 @@ func (b Backups) ask(ctx context.Context, q *schedule.Request) (all []schedule.S
 
 // operate sends a request, which may be repeated, to the first member that answers.
 func operate(ctx context.Context, g *grid.Grid, request []byte) (answer []byte, err error) {
-	router := g.Router()
+	router := engine.Router(g)
 	for _, m := range router.State().Members {
 		var svc cluster.Service
 		if svc, err = router.Member(ctx, m.ID); err == nil {

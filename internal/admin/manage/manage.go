@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
@@ -54,15 +55,15 @@ const (
 
 // Member begins one of those, and returns when the cluster has agreed to.
 func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink bool) error {
-	if err := g.Router().Agree(ctx); err != nil {
+	if err := engine.Router(g).Agree(ctx); err != nil {
 		return fmt.Errorf("members cannot change without a majority of them (spacegrid scale status; the way out is in docs/scale.md): %w", err)
 	}
-	m, ok := g.Router().State().Member(cluster.MemberID(name))
+	m, ok := engine.Router(g).State().Member(cluster.MemberID(name))
 	switch {
 	case !ok:
 		return NoMember(name)
 	case do == DrainLeaders, do == UndrainLeaders:
-		if level := g.Router().State().Level; level < space.LevelOnePhase { // a member of an earlier release would call the command damaged
+		if level := engine.Router(g).State().Level; level < space.LevelOnePhase { // a member of an earlier release would call the command damaged
 			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("%s needs level %d, and the grid is at %d", do, space.LevelOnePhase, level)}
 		}
 		return order(ctx, g, &cluster.DrainLeaders{Member: m.ID, Drain: do == DrainLeaders})
@@ -72,7 +73,7 @@ func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink 
 		return &cluster.Error{Code: cluster.CodeInUse, Detail: fmt.Sprintf("member %s is active", name)}
 	case do == Remove:
 		return order(ctx, g, &cluster.RemoveMember{Member: m.ID})
-	case do == Leave && g.Router().State().Level < space.LevelManaged:
+	case do == Leave && engine.Router(g).State().Level < space.LevelManaged:
 		return &cluster.Error{Code: cluster.CodeLevel, Detail: "until then drain the member, stop it and remove it"}
 	}
 	return order(ctx, g, &cluster.DismissMember{
@@ -92,10 +93,10 @@ func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
 		return err
 	}
 	if c.PreferOneGroup { // a member of an earlier release would call the command damaged
-		if err := g.Router().Agree(ctx); err != nil {
+		if err := engine.Router(g).Agree(ctx); err != nil {
 			return err
 		}
-		if level := g.Router().State().Level; level < space.LevelOnePhase {
+		if level := engine.Router(g).State().Level; level < space.LevelOnePhase {
 			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("groups %s needs level %d, and the grid is at %d", scale.PreferOne, space.LevelOnePhase, level)}
 		}
 	}
@@ -146,12 +147,12 @@ func delay(into *time.Duration, text string) (err error) {
 func Move(ctx context.Context, g *grid.Grid, partition string, group int) error {
 	p, err := partitionOf(g, partition)
 	if err == nil {
-		err = g.Router().Agree(ctx)
+		err = engine.Router(g).Agree(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if groups := len(g.Router().State().Groups); group < 1 || group > groups {
+	if groups := len(engine.Router(g).State().Groups); group < 1 || group > groups {
 		return invalidf("group %d: there are 1 to %d", group, groups)
 	}
 	return order(ctx, g, &cluster.MovePartition{Partition: p, To: cluster.GroupID(group)})
@@ -175,7 +176,7 @@ func partitionOf(g *grid.Grid, text string) (space.PartitionID, error) {
 }
 
 func order(ctx context.Context, g *grid.Grid, c cluster.Command) error {
-	reply, err := g.Router().Control(ctx, c)
+	reply, err := engine.Router(g).Control(ctx, c)
 	if reply.Code == cluster.CodeInvalid {
 		return invalidf("%s", reply.Detail)
 	}

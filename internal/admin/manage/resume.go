@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -26,7 +27,7 @@ func resumeSink(ctx context.Context, g *grid.Grid, name string) error {
 // AwaitCatchUp blocks until a resumed sink of a restored grid has caught up from the backup, or returns what is in the way.
 // The catch-up goes on if ctx ends first. For any other sink it returns nil at once.
 func AwaitCatchUp(ctx context.Context, g *grid.Grid, name string) error {
-	sinks := g.Router().State().Sinks
+	sinks := engine.Router(g).State().Sinks
 	at := slices.IndexFunc(sinks, func(s cluster.Sink) bool { return s.Name == name })
 	if at < 0 {
 		return nil
@@ -48,10 +49,10 @@ func AwaitCatchUp(ctx context.Context, g *grid.Grid, name string) error {
 // ResumeReader resumes a reader of a restored grid, and blocks until it is up to date. keep is the side that wins where the tables
 // that the grid owns differ from their spaces. If it is empty, those tables catch up, and the call fails if they are newer.
 func ResumeReader(ctx context.Context, g *grid.Grid, name string, keep source.Owner) (pruned source.Pruned, err error) {
-	if err := g.Router().Agree(ctx); err != nil {
+	if err := engine.Router(g).Agree(ctx); err != nil {
 		return pruned, err
 	}
-	readers := g.Router().State().Readers
+	readers := engine.Router(g).State().Readers
 	at := slices.IndexFunc(readers, func(r cluster.Reader) bool { return r.Name == name })
 	switch {
 	case at < 0:

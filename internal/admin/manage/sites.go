@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
@@ -92,8 +93,8 @@ func (s Sites) Rejoin(ctx context.Context, discard bool) error {
 // await polls the control state until its site satisfies done.
 func (s Sites) await(ctx context.Context, done func(*seal.Site) bool) (seal.Site, error) {
 	for {
-		err := s.Grid.Router().Agree(ctx)
-		if site := seal.ParseSite(s.Grid.Router().State().Backups()); err == nil && done(&site) {
+		err := engine.Router(s.Grid).Agree(ctx)
+		if site := seal.ParseSite(engine.Router(s.Grid).State().Backups()); err == nil && done(&site) {
 			return site, nil
 		}
 		if !backoff.Pause(ctx, backupPoll) {
@@ -103,10 +104,10 @@ func (s Sites) await(ctx context.Context, done func(*seal.Site) bool) (seal.Site
 }
 
 func (s Sites) ask(ctx context.Context, q *schedule.Request) ([]byte, error) {
-	if err := s.Grid.Router().Agree(ctx); err != nil {
+	if err := engine.Router(s.Grid).Agree(ctx); err != nil {
 		return nil, err
 	}
-	if level := s.Grid.Router().State().Level; level < schedule.LevelSites {
+	if level := engine.Router(s.Grid).State().Level; level < schedule.LevelSites {
 		return nil, schedule.SiteLevelError(level)
 	}
 	request, err := json.Marshal(q)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
@@ -142,13 +143,13 @@ func (x *pass) run(ctx context.Context, file io.ReadSeeker) error {
 func (x *pass) begin(ctx context.Context, h *Header) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
-	if err := x.Grid.Router().Agree(ctx); err != nil {
+	if err := engine.Router(x.Grid).Agree(ctx); err != nil {
 		return err
 	}
-	if own := x.Grid.Router().State().Cluster.String(); own != h.Cluster {
+	if own := engine.Router(x.Grid).State().Cluster.String(); own != h.Cluster {
 		return fmt.Errorf("tail: the file is from cluster %.64q, and this grid is %s (check --addr)", h.Cluster, own)
 	}
-	if site := seal.ParseSite(x.Grid.Router().State().Backups()); site.Seal.Phase == seal.Replaced {
+	if site := seal.ParseSite(engine.Router(x.Grid).State().Backups()); site.Seal.Phase == seal.Replaced {
 		return fmt.Errorf("tail: site %s has been replaced (name the members of site %s with --addr)", site.Name, site.Seal.To)
 	}
 	def, err := x.space(ctx, cursorSpace)

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
@@ -90,7 +91,7 @@ func (s *state) copyGrid(ctx context.Context, g *grid.Grid) error {
 }
 
 func (s *state) copySnapshot(ctx context.Context, g *grid.Grid) error {
-	cut, err := cluster.NewSnapshots(g.Router(), nil).Take(ctx)
+	cut, err := cluster.NewSnapshots(engine.Router(g), nil).Take(ctx)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/schema"
@@ -19,7 +20,7 @@ func (c *Call) KeepDecimals(ctx context.Context, g *grid.Grid, text []byte) erro
 	if !hasRoundedNumber(text) {
 		return nil
 	}
-	types, err := g.Host().Dispatcher().RequestSchema(ctx, c.Unit, c.Handler)
+	types, err := engine.Host(g).Dispatcher().RequestSchema(ctx, c.Unit, c.Handler)
 	if rejected(err) || errors.Is(err, grid.ErrDenied) { // an older member does not describe its handlers
 		return nil
 	} else if err != nil {

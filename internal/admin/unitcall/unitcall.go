@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // UnknownError is a grid.ErrUnknownHandler with advice.
@@ -34,7 +35,7 @@ type Call struct {
 // Only a process with the unit can derive a key. Any other first sends the call without one, so that a service needs no
 // further round trip. A member rejects that as invalid if the handler is a method, and is then asked for the key.
 func (c *Call) Do(ctx context.Context, g *grid.Grid, send func(key []byte) ([]byte, error)) ([]byte, error) {
-	d, key := g.Host().Dispatcher(), c.Key
+	d, key := engine.Host(g).Dispatcher(), c.Key
 	if len(key) == 0 {
 		var err error
 		if key, err = d.LocalKey(ctx, c.Unit, c.Handler, c.Request); err != nil {
@@ -65,7 +66,7 @@ func (c *Call) Explain(ctx context.Context, g *grid.Grid, err error) error {
 	if !errors.Is(err, grid.ErrUnknownHandler) || errors.Is(err, grid.ErrPartial) || errors.As(err, new(*grid.HandlerError)) {
 		return err
 	}
-	if advice := g.Host().Dispatcher().Advice(ctx, c.Unit, c.Handler, len(c.Key) > 0); advice != "" {
+	if advice := engine.Host(g).Dispatcher().Advice(ctx, c.Unit, c.Handler, len(c.Key) > 0); advice != "" {
 		return &UnknownError{advice, err}
 	}
 	return err

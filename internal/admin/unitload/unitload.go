@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
@@ -24,7 +25,7 @@ type Signal struct {
 // Read returns the signal of a unit, which may have no instances. It fails with grid.ErrUnavailable unless
 // most members answer. In a secured grid it takes the right to monitor.
 func Read(ctx context.Context, g *grid.Grid, unit string) (Signal, error) {
-	loads, err := g.Host().Dispatcher().Loads(ctx)
+	loads, err := engine.Host(g).Dispatcher().Loads(ctx)
 	if err != nil {
 		return Signal{}, err
 	}
@@ -33,7 +34,7 @@ func Read(ctx context.Context, g *grid.Grid, unit string) (Signal, error) {
 
 // All is Read for every unit that has instances or recent calls.
 func All(ctx context.Context, g *grid.Grid) (map[string]Signal, error) {
-	loads, err := g.Host().Dispatcher().Loads(ctx)
+	loads, err := engine.Host(g).Dispatcher().Loads(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 			Running: l.Running, Waiting: l.Waiting, Rejected: l.Rejected, Completed: l.Completed + l.JobRate,
 			Duration: l.Duration().Seconds(), CPU: l.CPU, Jobs: l.Jobs,
 		},
-		Members:   autoscale.MemberLoad{Count: len(loads.Members) + len(loads.Missing), Copies: g.Router().State().Copies},
+		Members:   autoscale.MemberLoad{Count: len(loads.Members) + len(loads.Missing), Copies: engine.Router(g).State().Copies},
 		Instances: append([]dispatch.Instance{}, l.Instances...), Functions: l.Functions, Missing: loads.Missing,
 	}
 	for _, in := range l.Instances {

@@ -24,6 +24,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -93,7 +94,7 @@ func Status(ctx context.Context, g *grid.Grid, unit string) (autoscale.Status, e
 // Units returns every unit that has had a provisioner, by name, for the overview. It sends no
 // request in a grid that has never had a declaration.
 func Units(ctx context.Context, g *grid.Grid) (all []overview.Unit, err error) {
-	if _, ok := g.Router().State().Space(autoscale.Space); !ok {
+	if _, ok := engine.Router(g).State().Space(autoscale.Space); !ok {
 		return nil, nil
 	}
 	for e, err := range g.Query(ctx, autoscale.Space, nil, grid.QueryOptions{}) {

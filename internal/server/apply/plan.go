@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -108,7 +109,7 @@ func (p *Plan) Run(ctx context.Context, done func(Change)) error {
 }
 
 func (p *planner) readState(ctx context.Context) error {
-	if err := p.Grid.Router().Agree(ctx); err != nil {
+	if err := engine.Router(p.Grid).Agree(ctx); err != nil {
 		return err
 	}
 	if p.Administer != nil {
@@ -119,7 +120,7 @@ func (p *planner) readState(ctx context.Context) error {
 		p.caller = &self.Users[0]
 	}
 	var snapshot bytes.Buffer
-	if err := p.Grid.Router().State().Snapshot(&snapshot); err != nil {
+	if err := engine.Router(p.Grid).State().Snapshot(&snapshot); err != nil {
 		return err
 	}
 	return p.trial.Restore(&snapshot)
@@ -148,7 +149,7 @@ func (p *planner) control(c Change, command commandFor) error {
 		return err
 	}
 	p.steps = append(p.steps, step{c, func(ctx context.Context) error {
-		_, err := p.Grid.Router().Control(ctx, command(p.Grid.Router().State()))
+		_, err := engine.Router(p.Grid).Control(ctx, command(engine.Router(p.Grid).State()))
 		return err
 	}})
 	return nil

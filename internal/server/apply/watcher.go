@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -67,7 +68,7 @@ func (w *Watcher) attempt(ctx context.Context) error {
 		return err
 	}
 	t := Target{Grid: w.Grid}
-	if gate := w.Grid.Gate(); gate != nil {
+	if gate := engine.Gate(w.Grid); gate != nil {
 		t.Administer = gate.Operator().Administer
 	}
 	plan, err := NewPlan(ctx, t, f, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/server/apply"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -29,7 +30,7 @@ func (p *Process) prepareApply(g *grid.Grid, log *slog.Logger) (start func(conte
 	g.Node().Monitor().Extend(func(s *overview.Sample) { s.ApplyError = w.Failure() })
 	var attempted atomic.Bool
 	firstProbe := sync.OnceValue(time.Now)
-	g.Host().Starting = func() error {
+	engine.Host(g).Starting = func() error {
 		if attempted.Load() || g.Partitions() > 0 && time.Since(firstProbe()) > maxApplyWait {
 			return nil
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
@@ -103,7 +104,7 @@ func (p *clientPorts) serveApp(g *grid.Grid, addr string, log *slog.Logger) (err
 	if addr == "" {
 		return nil
 	}
-	if p.app, err = listenApp(g.Host(), addr, log); err == nil {
+	if p.app, err = listenApp(engine.Host(g), addr, log); err == nil {
 		p.run(p.app.serve)
 	}
 	return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
@@ -131,7 +132,7 @@ func (p *Process) RunWorker(ctx context.Context, addrs []string) error {
 		g, err := grid.DialWith(ctx, dial, addrs...)
 		switch {
 		case err == nil:
-			g.Host().SetLogger(log)
+			engine.Host(g).SetLogger(log)
 		case ctx.Err() != nil:
 			err = ctx.Err()
 		}
@@ -171,7 +172,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	}()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	g.Host().Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Program: p.program, Stop: stop})
+	engine.Host(g).Dispatcher().Identify(dispatch.Identity{Name: p.Config.Name, Revision: os.Getenv(revisionVariable), Program: p.program, Stop: stop})
 	ctx, dismissed := p.untilDismissed(ctx, g)
 	defer func() { err = errors.Join(err, dismissed()) }()
 	ctx, stopWatching := p.untilReleased(ctx, g, log)
@@ -212,7 +213,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	select {
 	case <-ctx.Done():
 		p.notef("stopping")
-		stopping.Go(func() { g.Host().Stop(context.WithoutCancel(ctx)) }) // jobs stop while the ports drain
+		stopping.Go(func() { engine.Host(g).Stop(context.WithoutCancel(ctx)) }) // jobs stop while the ports drain
 		handedOver := p.departure.handOverVotes(g, log)
 		ports.announceClose(*p.DrainDelay, log)
 		handedOver()
@@ -230,7 +231,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 	}
 	m := g.Node().Monitor()
 	m.Extend(func(s *overview.Sample) {
-		g.Host().TakeReadings()
+		engine.Host(g).TakeReadings()
 		if s.Stopping = ctx.Err() != nil; s.Disk != nil {
 			s.Disk.CopyEvery = p.backupEvery
 		}
@@ -254,7 +255,7 @@ func (p *Process) introduce(g *grid.Grid) {
 		return
 	}
 	p.notef("member %s  redis %s  http %s  members %s  gossip %s", g.Node().Name(), orNone(c.RESP), orNone(c.HTTP), c.Listen, c.Gossip)
-	if g.Gate() != nil {
+	if engine.Gate(g) != nil {
 		p.introduceSecured(g)
 	}
 }

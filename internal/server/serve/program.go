@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -162,7 +163,7 @@ func HashProgram(path string) (string, error) {
 // expect keeps a worker's /readyz failing until all units are deployed.
 func (p *Program) expect(_ context.Context, g *grid.Grid) error {
 	for _, u := range p.Units {
-		g.Host().Expect(u.Name(), true)
+		engine.Host(g).Expect(u.Name(), true)
 	}
 	return nil
 }

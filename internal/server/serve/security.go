@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
@@ -128,7 +129,7 @@ func (p *Process) openSecured(ctx context.Context, c grid.Config) (*grid.Grid, e
 	if err != nil {
 		return nil, err
 	}
-	certs.Store(g.Gate().Certs())
+	certs.Store(engine.Gate(g).Certs())
 	if err := s.portTLS.Use(certs.Load()); err != nil {
 		return nil, errors.Join(err, g.Close())
 	}
@@ -157,7 +158,7 @@ func (p *Process) introduceSecured(g *grid.Grid) {
 	}
 	// Print a token only if --expect asks for more members, because it would end up in a log. A JSON
 	// log is meant to be collected, so it never gets one.
-	token, err := g.Gate().Certs().Invite(cert.Member, c.Expect-1, cert.JoinTime)
+	token, err := engine.Gate(g).Certs().Invite(cert.Member, c.Expect-1, cert.JoinTime)
 	if err != nil || p.logFormat == logJSON {
 		p.notef("made a certificate authority; for more members: spacegrid join-token --admin %s", c.Dir)
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
@@ -30,7 +31,7 @@ func awaitPrimary(ctx context.Context, g *grid.Grid) error {
 
 // knownSiteOf returns what a member's control state says of its site.
 func knownSiteOf(g *grid.Grid) knownSite {
-	state := g.Router().State()
+	state := engine.Router(g).State()
 	all := schedule.ParseSettings(state.Backups()).Backups
 	i := schedule.WithSite(all)
 	if i < 0 {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
@@ -49,9 +50,9 @@ type standby struct {
 }
 
 func newStandby(g *grid.Grid) *standby {
-	s := &standby{name: string(g.Node().Name()), cluster: g.Router().State().Cluster, addrs: g.Node().PeerAddrs()}
-	if g.Gate() != nil {
-		s.certs = g.Gate().Certs()
+	s := &standby{name: string(g.Node().Name()), cluster: engine.Router(g).State().Cluster, addrs: g.Node().PeerAddrs()}
+	if engine.Gate(g) != nil {
+		s.certs = engine.Gate(g).Certs()
 	}
 	return s
 }
@@ -146,7 +147,7 @@ func (s *standby) ask(ctx context.Context, dial wire.Dialer) (wanted bool, err e
 		return false, err
 	}
 	defer func() { _ = g.Close() }() // a remote handle: nothing is lost with it
-	if g.Router().State().Cluster != s.cluster {
+	if engine.Router(g).State().Cluster != s.cluster {
 		return false, errors.New("another cluster answers")
 	}
 	status, err := manage.Status(ctx, g)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/admin/autoscale"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
@@ -195,7 +196,7 @@ func (p *provisioner) stop(ctx context.Context, x *process, now time.Time) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, requestTime)
 		defer cancel()
-		err := p.grid.Host().Dispatcher().StopWorker(ctx, x.Name)
+		err := engine.Host(p.grid).Dispatcher().StopWorker(ctx, x.Name)
 		if p.warn("stop a worker", err); err != nil {
 			return // the next step tries again
 		}

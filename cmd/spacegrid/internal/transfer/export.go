@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // ExportCommand returns the subcommand export.
@@ -81,7 +82,7 @@ func (a *app) exportFile(ctx context.Context, name, path string, values, consist
 	if err != nil {
 		return err
 	}
-	if consistent && g.Router().State().Level < space.LevelSnapshots {
+	if consistent && engine.Router(g).State().Level < space.LevelSnapshots {
 		consistent = false
 		a.Notef("warning: the export is not of one moment, because the cluster is below level %d: see spacegrid upgrade", space.LevelSnapshots)
 	}

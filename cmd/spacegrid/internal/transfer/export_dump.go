@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
@@ -102,7 +103,7 @@ func (a *app) writeDump(ctx context.Context, g *grid.Grid, out io.Writer) error 
 			return err
 		}
 	}
-	s, err := cluster.NewSnapshots(g.Router(), nil).Take(ctx, ids...)
+	s, err := cluster.NewSnapshots(engine.Router(g), nil).Take(ctx, ids...)
 	if err != nil {
 		return err
 	}

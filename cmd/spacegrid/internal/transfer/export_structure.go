@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
@@ -61,7 +62,7 @@ func (a *app) export(ctx context.Context, x exporter, out io.Writer, consistent 
 
 // fromSnapshot reads entries, hidden ones included, and elements of one moment.
 func (x *exporter) fromSnapshot(ctx context.Context) error {
-	s, err := cluster.NewSnapshots(x.g.Router(), nil).Take(ctx, x.def.ID)
+	s, err := cluster.NewSnapshots(engine.Router(x.g), nil).Take(ctx, x.def.ID)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/writer/postgres"
@@ -74,7 +75,7 @@ func (a *app) importDatabase(c *cobra.Command, name string, f *importFlags) erro
 		if def, err = defineFromTable(name, codec, f.indexes); err != nil {
 			return err
 		}
-		def.Fields = declared.AtLevel(def.Fields, g.Router().State().Level)
+		def.Fields = declared.AtLevel(def.Fields, engine.Router(g).State().Level)
 	}
 	rows := &rowReader{database: &databaseRows{scanner, codec}}
 	im := importer{

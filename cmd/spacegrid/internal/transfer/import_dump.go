@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
 )
@@ -227,7 +228,7 @@ func (im *dumpImporter) database(ctx context.Context, number int) (*redisdata.Da
 	if im.databases[number] == nil {
 		ctx, cancel := context.WithTimeout(ctx, im.a.Flags.Timeout)
 		defer cancel()
-		db := redisdata.NewDatabase(number, im.g.Router().State().Level)
+		db := redisdata.NewDatabase(number, engine.Router(im.g).State().Level)
 		switch def, err := im.g.Describe(ctx, db.Def.Name); {
 		case err == nil:
 			db.Def = def

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/table"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
@@ -39,7 +40,7 @@ func (l *entryLine) withDue(def *space.Definition) ([]byte, error) {
 // command that writes it, so that no worker gets it early. Below space.LevelJobs a claim does that, which delayJobs
 // turns into a delay.
 func (im *importer) addRow(r *importedRow) {
-	b, level := im.ops, im.g.Router().State().Level
+	b, level := im.ops, engine.Router(im.g).State().Level
 	if !r.due.IsZero() && level >= space.LevelStructures && im.def.Mode != space.Eventual {
 		b.Do(space.Op{Code: space.OpWake, Space: im.def.ID, Key: r.key})
 	}

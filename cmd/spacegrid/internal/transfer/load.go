@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 const (
@@ -348,7 +349,7 @@ func (l *loader) write(ctx context.Context, s *loadedSpace, ops []space.Op) (err
 	b := l.g.NewBatch()
 	for _, op := range ops {
 		// As it was stored, also where it is older than what its space declares.
-		b.DoIn(l.g.Router().State().PartitionOf(op.Space, op.Key), op)
+		b.DoIn(engine.Router(l.g).State().PartitionOf(op.Space, op.Key), op)
 	}
 	if err := l.g.Run(ctx, b); err != nil {
 		return err
