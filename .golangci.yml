@@ -209,6 +209,10 @@ linters:
       - path: ^grid/replica/
         linters: [staticcheck]
         text: SA1019.*RPCHeader
+      # Released names of the engine carry this sentence to keep them out of the
+      # users' documentation. The module itself goes on using them.
+      - linters: [staticcheck]
+        text: 'SA1019: .* is deprecated: It is internal to the grid\.\s*$'
       # A command prints, ends the process and logs to what it has.
       - path: ^cmd/
         linters: [revive, sloglint]

@@ -19,6 +19,8 @@ type told struct {
 
 // Offer answers the host of an ordered stream for the partitions that have the given ends: see [Ordering]. It leaves
 // out those that are not ready, and does not wait for the sink. The grid calls it.
+//
+// Deprecated: It is internal to the grid.
 func (p *Pump) Offer(q *merge.Request, ends []merge.End) []merge.Offer {
 	offers := make([]merge.Offer, 0, len(ends))
 	room := merge.MaxOfferBytes

@@ -48,6 +48,8 @@ type Config struct {
 	// of one key within a batch.
 	EveryChange bool
 	// Ordering, if not nil, has the sink fed with whole transactions in commit order.
+	//
+	// Deprecated: It is internal to the grid.
 	Ordering *Ordering
 	// BatchChanges and BatchBytes bound a batch; defaults DefaultBatchChanges and
 	// DefaultBatchBytes. A single command beyond them is a batch of its own.

@@ -47,6 +47,8 @@ type PartitionStanding struct {
 //
 // The pump of each leader then still fences and resyncs its partitions, but sends no batch. It offers its changes to
 // the pump of one member, the host, which merges them and tells the others how far the sink has come.
+//
+// Deprecated: It is internal to the grid.
 type Ordering struct {
 	Sink    space.SinkID
 	Leaders merge.Leaders

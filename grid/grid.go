@@ -92,6 +92,8 @@ func DialWith(ctx context.Context, dial func(ctx context.Context, addr string) (
 
 // Router returns the low-level router, for gateways and tools that address partitions and
 // operations directly. On a member it checks no permissions, whichever user the context has.
+//
+// Deprecated: It is internal to the grid.
 func (g *Grid) Router() *cluster.Router { return g.unguarded }
 
 // Node returns the member in this process, nil for a remote handle.

@@ -66,6 +66,8 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 
 // Host connects the handle to package processingunit and to the gateways. Its type is internal;
 // applications do not use it.
+//
+// Deprecated: It is internal to the grid.
 func (g *Grid) Host() *hosting.Host { return &g.host }
 
 // Handle registers a unit's handler on the embedded member. Register it on every member that may

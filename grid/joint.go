@@ -11,6 +11,8 @@ import (
 // The whole batch waits for locks held by transactions. If its results exceed the 4 MiB of one
 // reply, nothing takes effect: one operation reports ErrTooLarge and the others [space.ErrAborted].
 // Below [space.LevelAtomic] such an operation fails alone, as does one that hits a lock.
+//
+// Deprecated: It is internal to the grid.
 func (g *Grid) RunJoint(ctx context.Context, b *Batch) error {
 	if !b.atomic {
 		return errors.New("grid: only an atomic batch can be joint (see NewAtomicBatch)")

@@ -22,6 +22,8 @@ var (
 
 // Gate returns the authenticator that this module's gateways use to log users in. It is nil in an
 // open grid.
+//
+// Deprecated: It is internal to the grid.
 func (g *Grid) Gate() *access.Gate { return g.gate }
 
 // securityOf returns the security settings with defaults applied, or nil for an open grid.

@@ -73,6 +73,8 @@ func (p *Partition) identify(c *Command) []byte {
 // Scratch is the memory in which commands are worked out. Each partition has its own. A goroutine that
 // applies to many in turn is faster with one for all, which stays in the processor's cache. The zero
 // value is ready.
+//
+// Deprecated: It is internal to the grid.
 type Scratch struct {
 	prep    prepared
 	encoded []byte // of DirectLogged

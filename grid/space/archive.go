@@ -238,6 +238,8 @@ func (p *Partition) MemoryLimit(id ID) int64 {
 
 // Needs reports whether an encoded reply refuses a command because the partition does
 // not know what is under one of its keys. The command had no effect.
+//
+// Deprecated: It is internal to the grid.
 func Needs(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeArchived }
 
 // Resident returns the bytes that a space takes in memory: entries, what is left of
@@ -298,6 +300,8 @@ func (p *Partition) Pinned(id ID, look int) bool {
 
 // ArchiveCommand returns the command that archives the entries of a space with these
 // order numbers, ascending and at most MaxOps, as far as they may go.
+//
+// Deprecated: It is internal to the grid.
 func ArchiveCommand(id ID, orders []uint64) Command {
 	var b []byte
 	last := uint64(0)
@@ -332,6 +336,8 @@ func (p *Partition) applyArchive(o *Op) Code {
 }
 
 // Stored is what a store has under a key.
+//
+// Deprecated: It is internal to the grid.
 type Stored struct {
 	Key   []byte
 	Found bool
@@ -341,6 +347,8 @@ type Stored struct {
 // LoadCommand returns the command that brings what a store has under keys of a space,
 // which had come as far as at when it was asked. They are at most MaxOps, and together
 // with their entries fit into a command.
+//
+// Deprecated: It is internal to the grid.
 func LoadCommand(id ID, at Seq, found []Stored) Command {
 	var b []byte
 	for i := range found {

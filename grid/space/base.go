@@ -7,6 +7,8 @@ const baseFallback Seq = 1 << 32
 // Base is where the seqs of a history begin if it skips some. The history before may have gone on
 // beyond what the stores kept, and clients may hold its versions and tokens, so a history that
 // follows a loss begins above all of them. The zero Base means that nothing was skipped.
+//
+// Deprecated: It is internal to the grid.
 type Base struct {
 	Seq   Seq  // the first change is Seq+1, and the first leader's epoch is at least Seq
 	Clock Time // the partition's clock when the history began

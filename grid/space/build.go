@@ -105,6 +105,8 @@ func (sp *entries) extend(x *fieldIndex, limit int) int {
 }
 
 // IndexProgress is how far an index has come that is still being built.
+//
+// Deprecated: It is internal to the grid.
 type IndexProgress struct {
 	Space ID
 	Index string

@@ -28,6 +28,8 @@ const (
 // beside it without a lock. Chunks never change once written, so what a reader
 // got stays valid as long as the reader keeps it. The oldest may lie outside of
 // memory: see Spill.
+//
+// Deprecated: It is internal to the grid.
 type Changelog struct {
 	chunks atomic.Pointer[[]*changeChunk]
 	last   atomic.Uint64 // published last Seq

@@ -14,6 +14,8 @@ import (
 // ClockCommand returns the command that moves a partition's clock ahead by skip, and the
 // ends of claims with it: their holders could not settle them meanwhile. zero is what
 // [Partition.Zero] is from then on. It is refused below LevelExact.
+//
+// Deprecated: It is internal to the grid.
 func ClockCommand(skip time.Duration, zero int64) Command {
 	return system(Op{Code: OpClock, Lease: skip, Value: binary.AppendVarint(nil, zero)})
 }

@@ -409,6 +409,8 @@ func (d *decoder) txnID() TxnID { return TxnID{Session: SessionID(d.u64()), Numb
 
 // DecodeCommand reads what Command.Append wrote into c, whose Ops are reused.
 // The slices in c alias b.
+//
+// Deprecated: It is internal to the grid.
 func DecodeCommand(c *Command, b []byte) error { return decodeCommand(c, b, false) }
 
 // decodeCommand is DecodeCommand. With ofCommit, b is a part of a one-phase commit, which has the limit of a commit
@@ -588,6 +590,8 @@ const maxPathSteps = msgp.MaxDepth - 1
 
 // Trim is the payload of OpTrim: what every sink has, and how far the changelog
 // may be dropped.
+//
+// Deprecated: It is internal to the grid.
 type Trim struct {
 	Floor      Seq // changes at or below it may go
 	Watermarks []Watermark
@@ -595,6 +599,8 @@ type Trim struct {
 }
 
 // Watermark is the highest Seq that a sink has made durable.
+//
+// Deprecated: It is internal to the grid.
 type Watermark struct {
 	Sink SinkID
 	Seq  Seq
@@ -611,6 +617,8 @@ func EpochCommand(wall int64) Command {
 func TickCommand() Command { return system(Op{Code: OpTick}) }
 
 // TrimCommand returns the command that raises watermarks and the floor.
+//
+// Deprecated: It is internal to the grid.
 func TrimCommand(t Trim) Command {
 	b := binary.AppendUvarint(nil, uint64(t.Floor))
 	b = binary.AppendUvarint(b, uint64(len(t.Watermarks)))
@@ -631,6 +639,8 @@ func DropCommand(id ID) Command { return system(Op{Code: OpDrop, Space: id}) }
 
 // SinkCommand returns the command that brings a sink to a partition, or removes it
 // if it has no name.
+//
+// Deprecated: It is internal to the grid.
 func SinkCommand(s Sink) Command {
 	b := binary.AppendUvarint(nil, uint64(s.ID))
 	b = appendString(b, s.Name)
@@ -640,6 +650,8 @@ func SinkCommand(s Sink) Command {
 // DigestCommand returns the command that marks a point of the log, at which every
 // replica computes the digest of its state: see [Partition.Marked]. It changes
 // nothing that the clock alone would not.
+//
+// Deprecated: It is internal to the grid.
 func DigestCommand(mark uint64) Command { return system(Op{Code: OpDigest, Target: mark}) }
 
 // LevelCommand returns the command that raises a partition's level. Every member must know it.

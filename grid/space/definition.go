@@ -195,6 +195,8 @@ type Field struct {
 }
 
 // Sink is a place that wants every change, as the partitions know it.
+//
+// Deprecated: It is internal to the grid.
 type Sink struct {
 	ID   SinkID
 	Name string

@@ -3,7 +3,8 @@
 // no lock; time, identities and definitions arrive inside commands.
 //
 // Applications need only the names that the APIs of grid and datapump use, such
-// as [Definition], [Change] and the errors. The rest is for package grid/cluster.
+// as [Definition], [Change] and the errors. The rest is for package grid/cluster,
+// and what only the grid can use is marked as deprecated.
 //
 // A reader meets five things:
 //

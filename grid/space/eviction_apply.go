@@ -25,6 +25,8 @@ const (
 )
 
 // Candidate is an entry that the policy of its space may delete. Applications do not need it.
+//
+// Deprecated: It is internal to the grid.
 type Candidate struct {
 	Key     []byte // aliases memory that never changes
 	Order   uint64
@@ -101,6 +103,8 @@ func (p *Partition) candidate(sp *entries, r arena.Record) Candidate {
 
 // EvictCommand returns the command that deletes at most MaxOps entries of a space, as far as they are unchanged and
 // its policy still allows it. Applications do not need it.
+//
+// Deprecated: It is internal to the grid.
 func EvictCommand(id ID, victims []Candidate) Command {
 	var b []byte
 	for i := range victims {

@@ -101,6 +101,8 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 }
 
 // PredicateLevel returns the lowest level at which a grid accepts an encoded predicate.
+//
+// Deprecated: It is internal to the grid.
 func PredicateLevel(encoded []byte) Level {
 	switch {
 	case predicate.HasDecimals(encoded):

@@ -10,6 +10,8 @@ import (
 // Lookahead brings entries that are about to be used into the processor's cache, several at a time
 // instead of one after the other. It changes nothing, and may be used beside Apply, by one goroutine.
 // Its zero value is ready.
+//
+// Deprecated: It is internal to the grid.
 type Lookahead struct {
 	keys   [arena.Window]sought
 	n      int

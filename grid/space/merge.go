@@ -33,6 +33,8 @@ const (
 // MergeCommand returns the command that commits encoded updates to an eventual space, in order. tag
 // is a key's {tag} that belongs to the partition: see [TagOf]. now is the time on the clock that
 // the updates were stamped by. They must have passed [Update.Validate].
+//
+// Deprecated: It is internal to the grid.
 func MergeCommand(id ID, tag []byte, now Stamp, updates []byte) Command {
 	return system(Op{Code: OpMerge, Space: id, Key: tag, Target: uint64(now), Value: updates})
 }
@@ -48,6 +50,8 @@ func TagOf(p PartitionID, partitions int) []byte {
 }
 
 // MergeResult is the outcome of a [MergeCommand].
+//
+// Deprecated: It is internal to the grid.
 type MergeResult struct {
 	// Done is the number of leading updates that are committed now. The others must be proposed again.
 	Done int
@@ -57,6 +61,8 @@ type MergeResult struct {
 }
 
 // DecodeMergeResult reads the reply to a [MergeCommand]. After an error nothing was committed.
+//
+// Deprecated: It is internal to the grid.
 func DecodeMergeResult(reply []byte) (MergeResult, error) {
 	r, err := DecodeReply(reply)
 	switch {

@@ -19,6 +19,8 @@ const (
 //
 // Put, Delete, Redefine and Content need exclusive access. The other methods may run concurrently
 // with each other. Entries that a mirror returns never change.
+//
+// Deprecated: It is internal to the grid.
 type Mirror struct {
 	// entries is always an *entries. The API reaches mirrors through views, and with that type here, each of
 	// its importers would compile the generic code of the indexes again.
@@ -28,6 +30,8 @@ type Mirror struct {
 func mirrored(m *Mirror) *entries { return m.entries.(*entries) }
 
 // NewMirror returns an empty mirror with the indexes of a definition.
+//
+// Deprecated: It is internal to the grid.
 func NewMirror(def *Definition) *Mirror {
 	return &Mirror{newEntries(indexesOf(def), maphash.MakeSeed())}
 }

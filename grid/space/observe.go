@@ -82,6 +82,8 @@ func (p *Partition) lockBucket(key []byte) *atomic.Int32 {
 }
 
 // Observation is what a reader needs to tell whether several reads by key belong together.
+//
+// Deprecated: It is internal to the grid.
 type Observation struct {
 	Seq     Seq // the last change of the last complete command
 	Removed Seq // no change after it has removed an entry, or hidden one

@@ -14,6 +14,8 @@ import (
 const stampedFormat = 3
 
 // AppendStamped appends an encoded command with a commit stamp, or as it is if that is zero. Applications do not need it.
+//
+// Deprecated: It is internal to the grid.
 func AppendStamped(dst []byte, commit order.Stamp, command []byte) []byte {
 	if !commit.IsZero() {
 		dst = commit.Append(append(dst, stampedFormat))

@@ -19,6 +19,8 @@ import (
 // One goroutine at a time may call the methods that change it, and it is this
 // goroutine that may also call everything else. Get, View and the Changelog's
 // Read may be called by any goroutine at any time.
+//
+// Deprecated: It is internal to the grid.
 type Partition struct {
 	// These two come first: it is the line that Lookahead fetches.
 	spaces atomic.Pointer[spaces]
@@ -87,6 +89,8 @@ type sinkState struct {
 }
 
 // New returns an empty partition that begins a history.
+//
+// Deprecated: It is internal to the grid.
 func New(id PartitionID, history History) *Partition {
 	seed := maphash.MakeSeed()
 	p := &Partition{
@@ -112,6 +116,8 @@ func (p *Partition) Level() Level { return Level(p.level.Load()) }
 func (p *Partition) Unread() error { return p.unread }
 
 // Status is a summary of a partition, for decisions of its shell and for people.
+//
+// Deprecated: It is internal to the grid.
 type Status struct {
 	ID         PartitionID
 	History    History

@@ -45,6 +45,8 @@ func (e *rankedEntry) size() int { return len(e.Key) + len(e.Value) }
 // Ranking is a top-k selection: of the entries that are added in any order, it keeps those of one page.
 // It keeps one more than the limit, to know whether a page follows. The same type collects the entries
 // of a member's partitions and merges the answers of members. It is not safe for concurrent use.
+//
+// Deprecated: It is internal to the grid.
 type Ranking struct {
 	sort  Sort
 	after *rankedEntry   // nil for the first page
@@ -54,6 +56,8 @@ type Ranking struct {
 }
 
 // NewRanking returns an empty ranking. It fails with ErrInvalid if s breaks the rules of its fields.
+//
+// Deprecated: It is internal to the grid.
 func NewRanking(s Sort) (*Ranking, error) {
 	if s.Limit < 1 || s.Bytes < 0 || s.Descending && s.By == "" {
 		return nil, &Error{Code: CodeInvalid, Detail: "a sorted page needs a positive limit, and a field if it is descending"}

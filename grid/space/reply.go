@@ -60,6 +60,8 @@ func (r *Reply) Err() error {
 }
 
 // Aborted reports whether an encoded reply says that an operation has aborted its command.
+//
+// Deprecated: It is internal to the grid.
 func Aborted(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeAborted }
 
 // Append appends the binary form of r, which DecodeReply reads.
@@ -143,6 +145,8 @@ func (d *decoder) entry() (e Entry) {
 }
 
 // DecodeReply reads what Reply.Append wrote. The reply aliases b.
+//
+// Deprecated: It is internal to the grid.
 func DecodeReply(b []byte) (Reply, error) {
 	var r Reply
 	d := decoder{b: b}

@@ -18,12 +18,16 @@ const maxSectionBytes = 2*sectionBytes + 2*MaxValueBytes + 4*MaxKeyBytes
 
 // Restore reads an export and returns the partition, built aside: on an error
 // nothing has been touched. It reads exactly the export and blocks as r does.
+//
+// Deprecated: It is internal to the grid.
 func Restore(r io.Reader) (*Partition, error) {
 	return RestoreSpilling(r, func(*Changelog) {})
 }
 
 // RestoreSpilling is Restore for an export whose changes may not fit into memory. spill is
 // called whenever some have been read, and may Spill them.
+//
+// Deprecated: It is internal to the grid.
 func RestoreSpilling(r io.Reader, spill func(*Changelog)) (*Partition, error) {
 	b := restorer{held: map[heldEntry]bool{}, spill: spill}
 	var room bytes.Buffer
@@ -287,6 +291,8 @@ func (sp *entries) load(e *Entry) error {
 
 // Loader builds a partition from the rows of a store: the start of a new history
 // whose content is that of an older one at some Seq.
+//
+// Deprecated: It is internal to the grid.
 type Loader struct {
 	p          *Partition
 	partitions int
@@ -324,6 +330,8 @@ type Beginning struct {
 }
 
 // Loaded says what a loader starts from.
+//
+// Deprecated: It is internal to the grid.
 type Loaded struct {
 	ID      PartitionID
 	History History  // the new history
@@ -339,6 +347,8 @@ type Loaded struct {
 }
 
 // NewLoader returns a loader without spaces.
+//
+// Deprecated: It is internal to the grid.
 func NewLoader(from Loaded) *Loader {
 	p := New(from.ID, from.History)
 	p.origin, p.epoch, p.seq, p.floor, p.clock = from.Origin, from.Epoch, from.Origin.Seq, from.Origin.Seq, from.Clock

@@ -20,6 +20,8 @@ import (
 const maxBacklogStep = 1 << 18
 
 // SinkScope tells a trim that a required sink takes only some spaces. It needs LevelOrdered.
+//
+// Deprecated: It is internal to the grid.
 type SinkScope struct {
 	Sink SinkID
 	// Spaces are their names, separated by commas. The partition resolves them, because it may know a space

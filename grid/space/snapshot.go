@@ -26,6 +26,8 @@ const scanBelow = 256
 // indexes, and correct the result with the changes since the cut.
 //
 // After Include, any number of goroutines may use a snapshot. Applications do not need this type.
+//
+// Deprecated: It is internal to the grid.
 type Snapshot struct {
 	Info SnapshotInfo
 
@@ -35,6 +37,8 @@ type Snapshot struct {
 }
 
 // SnapshotInfo says where a partition stood at the cut.
+//
+// Deprecated: It is internal to the grid.
 type SnapshotInfo struct {
 	Partition PartitionID
 	Position  Position

@@ -45,6 +45,8 @@ func (c *Command) Part(i int) Command {
 }
 
 // PartsOf appends the Parts of an encoded command to dst, without decoding its operations.
+//
+// Deprecated: It is internal to the grid.
 func PartsOf(dst []Part, command []byte) []Part {
 	if len(command) < 2 || command[0] != commandFormat || command[1]&commandHasParts == 0 {
 		return dst
@@ -107,6 +109,8 @@ func (c *Command) validateParts() error {
 }
 
 // AppendSettled appends at most [MaxSettled] transactions, as the OpPrepare of a one-phase commit carries them.
+//
+// Deprecated: It is internal to the grid.
 func AppendSettled(dst []byte, settled []TxnID) []byte {
 	for _, id := range settled {
 		dst = appendTxnID(dst, id)
@@ -123,6 +127,8 @@ func decodeSettled(b []byte, dst []TxnID) (settled []TxnID, ok bool) {
 }
 
 // Participant is one partition of a one-phase commit.
+//
+// Deprecated: It is internal to the grid.
 type Participant struct {
 	Partition *Partition // nil if it has moved to another log, which aborts the commit with CodeUnprepared at operation 0
 	Now       Time       // the leader's time on its clock
@@ -136,6 +142,8 @@ type Participant struct {
 //
 // A reader that has seen one of the writes finds the other partitions marked until they have theirs: see
 // [Observation].
+//
+// Deprecated: It is internal to the grid.
 func ApplyOnePhase(c *Command, to []Participant) (reply []byte, committed bool) {
 	home := to[0].Partition
 	reply = home.openHome(to[0].Now, c)
@@ -292,6 +300,8 @@ const (
 // AppendDecided appends part i of a one-phase commit together with what [ApplyOnePhase] has returned for it. A copy
 // of that partition cannot validate the other parts. It passes these bytes to [Partition.ApplyBytes] instead, and
 // arrives at the same state.
+//
+// Deprecated: It is internal to the grid.
 func AppendDecided(dst []byte, c *Command, i int, reply []byte, committed bool) []byte {
 	if i > 0 {
 		reply = nil // only the home keeps it

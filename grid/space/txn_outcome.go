@@ -121,6 +121,8 @@ func (p *Partition) forgetOutcomes() {
 }
 
 // LapsedTxn is a prepared transaction whose participant has waited long enough.
+//
+// Deprecated: It is internal to the grid.
 type LapsedTxn struct {
 	Txn   TxnID
 	Home  PartitionID
@@ -140,6 +142,8 @@ func (p *Partition) Lapsed(now Time, limit int) []LapsedTxn {
 }
 
 // UnsettledTxn is a commit that its participants are not known to have finished.
+//
+// Deprecated: It is internal to the grid.
 type UnsettledTxn struct {
 	Txn          TxnID
 	Participants []PartitionID
@@ -170,6 +174,8 @@ func boolInt(b bool) int {
 }
 
 // AppendPartitions appends the numbers of partitions, as OpDecide carries them.
+//
+// Deprecated: It is internal to the grid.
 func AppendPartitions(dst []byte, ids []PartitionID) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(ids)))
 	for _, id := range ids {

@@ -35,6 +35,8 @@ type OriginID uint64
 //
 // It carries a base: a hash of the value or the fields that it overwrites, as its writer saw them.
 // If it meets something else, it has collided with a concurrent write. See [Update.Merge].
+//
+// Deprecated: It is internal to the grid.
 type Update struct {
 	Origin   OriginID
 	Stamp    Stamp
@@ -47,6 +49,8 @@ type Update struct {
 
 // NewUpdate returns the update of a writer that sees the given entry under the operation's key, or
 // nil if it sees none. The caller sets the exported fields but Op.
+//
+// Deprecated: It is internal to the grid.
 func NewUpdate(op *Op, seen *Entry) Update {
 	u := Update{Op: *op}
 	u.Op.Flags &^= FlagReturn
@@ -195,6 +199,8 @@ func needsAgreement(o *Op) string {
 }
 
 // Merged is the outcome of [Update.Merge].
+//
+// Deprecated: It is internal to the grid.
 type Merged struct {
 	// Entry is the entry afterwards, if Exists. It may alias the update and the entry before.
 	Entry  Entry

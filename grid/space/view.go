@@ -22,6 +22,8 @@ func (p *Partition) ViewLong(read func(steady func() bool)) bool {
 
 // Content is what one space of a partition held at one moment. It keeps the
 // memory of that moment until it is dropped.
+//
+// Deprecated: It is internal to the grid.
 type Content struct {
 	table      *arena.Image
 	structures *trieNode
@@ -50,12 +52,16 @@ func (c *Content) Scan(fn func(Entry) bool) {
 
 // Filter is a template and a predicate, both as in Op, ready to be asked. It is
 // immutable; any goroutine may use it.
+//
+// Deprecated: It is internal to the grid.
 type Filter struct {
 	f filter
 }
 
 // NewFilter reads a template and a predicate, which it keeps. What is nil asks
 // for nothing.
+//
+// Deprecated: It is internal to the grid.
 func NewFilter(template, condition []byte) (Filter, error) {
 	// What a search would be refused for is refused here.
 	search := Op{Code: OpReadMatch, Template: template, Predicate: condition}
@@ -76,6 +82,8 @@ func (f *Filter) All() bool { return f.f.all() }
 func (f *Filter) Matches(kind Kind, value []byte) bool { return f.f.matches(kind, value) }
 
 // Reach says what an index does for a filter.
+//
+// Deprecated: It is internal to the grid.
 type Reach uint8
 
 // What an index does.

@@ -57,6 +57,8 @@ type waiter struct {
 
 // Grant is the answer that a waiting command has got at last. For a command with
 // [FlagConfirm] it may also be CodeWaiting, which asks the caller to repeat it now.
+//
+// Deprecated: It is internal to the grid.
 type Grant struct {
 	Session  SessionID
 	Sequence uint64
@@ -77,6 +79,8 @@ func (p *Partition) beginWaits() {
 func (p *Partition) Granted() []Grant { return p.waits.granted }
 
 // Waits reports whether an encoded reply says that the command waits.
+//
+// Deprecated: It is internal to the grid.
 func Waits(reply []byte) bool { return len(reply) > 0 && Code(reply[0]) == CodeWaiting }
 
 // begin makes ready for the next command.

@@ -38,6 +38,8 @@ func (x *waiter) holdID() TxnID { return TxnID{Session: x.session, Number: x.seq
 // that have the Session and Sequence of these waiters, and releases the entries held
 // for them. A parked waiter keeps its place and gets nothing until its command is
 // repeated. Waiters that have ended are ignored. It needs LevelAtomic.
+//
+// Deprecated: It is internal to the grid.
 func ParkCommand(waiters []Waiter) Command {
 	b := binary.AppendUvarint(nil, uint64(len(waiters)))
 	for i := range waiters {

@@ -6,6 +6,8 @@ import (
 )
 
 // Waiter is a take or claim that stands in line.
+//
+// Deprecated: It is internal to the grid.
 type Waiter struct {
 	Place uint64 // which no other of the partition's history has
 	Owner uint64 // Op.Target of its command, from LevelManaged on
@@ -36,6 +38,8 @@ func (p *Partition) Waiters() iter.Seq[Waiter] {
 // DismissCommand returns the command that answers the waiters at these places with
 // CodeCancelled, as far as they still wait. Unlike an OpCancel it needs nothing of their
 // sessions, so no client can stand in its way.
+//
+// Deprecated: It is internal to the grid.
 func DismissCommand(places []uint64) Command {
 	b := binary.AppendUvarint(nil, uint64(len(places)))
 	for _, place := range places {
