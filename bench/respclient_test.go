@@ -148,4 +148,3 @@ func TestClientDoesNotWaitForEver(t *testing.T) {
 		t.Error(err)
 	}
 }
-

@@ -177,7 +177,7 @@ func parseXAdd(a *argReader) elementCommand {
 	a.failIf(len(a.rest) == 0 || len(a.rest)%2 != 0, "ERR wrong number of arguments for 'xadd' command")
 	a.failIf(add.Mode == structure.ExactID && add.ID == structure.StreamID{}, "ERR The ID specified in XADD must be greater than 0-0")
 	const headerBytes = 5
-	add.Value = msgp.AppendArrayHeader(make([]byte, 0, Command{a.rest}.Size()+headerBytes*(len(a.rest)+1)), len(a.rest))
+	add.Value = msgp.AppendArrayHeader(make([]byte, 0, Command{Args: a.rest}.Size()+headerBytes*(len(a.rest)+1)), len(a.rest))
 	for _, arg := range a.rest {
 		add.Value = rdb.AppendField(add.Value, arg)
 	}
