@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
@@ -63,7 +65,7 @@ func evalStandalone(cs *connState, c Command) {
 		cs.commands.transactions.Leader.Add(1)
 		cs.noteDeclaredKeys(c)
 		cs.afterCommit(x)
-		cs.out.encoded(x.encoded)
+		protocol.WriteEncoded(cs.out, x.encoded)
 	}
 }
 
@@ -113,7 +115,7 @@ func (cs *connState) evalOnLeader(c Command) (*txnReplies, error) {
 // is nil if it must run in this port, or if the command is wrong.
 func (cs *connState) leaderRoute(c Command) (s *script, key []byte) {
 	h := cs.commands
-	state := h.grid.Router().State()
+	state := engine.Router(h.grid).State()
 	def, exists := state.Space(databaseName(cs.session.DB()))
 	keys, _, refusal := splitEval(c)
 	switch {

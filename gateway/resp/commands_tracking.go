@@ -6,7 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 )
 
 // CLIENT TRACKING and its companions. See trackingTable for why no cached value stays old.
@@ -135,7 +137,7 @@ func (cs *connState) startTracking(o trackingOptions) (refusal string) {
 		}
 		o.prefixes = slices.Compact(slices.Sorted(slices.Values(append(o.prefixes, t.prefixes...))))
 		t.trackingOptions, t.who = o, cs.login.who
-		if cs.out.open > 0 {
+		if protocol.InReply(cs.out) {
 			t.send(nil) // inside MULTI it runs last, so the transaction's reads are not tracked
 		}
 	})
@@ -180,7 +182,7 @@ func clientCaching(cs *connState, c Command) {
 	case !yes && !no:
 		cs.error(textSyntax)
 	default:
-		t.markNext = cs.out.open == 0 // inside MULTI, trackCommand has seen to it
+		t.markNext = !protocol.InReply(cs.out) // inside MULTI, trackCommand has seen to it
 		cs.out.OK()
 	}
 }
@@ -269,7 +271,7 @@ func (cs *connState) trackKeys(spec *Spec, c Command, db int) {
 // readsView reports whether reads of a database come from the member's view. That may lag behind the
 // feed, so that an old value is read after its invalidation.
 func (cs *connState) readsView(db int) bool {
-	def, ok := cs.commands.grid.Router().State().Space(databaseName(db))
+	def, ok := engine.Router(cs.commands.grid).State().Space(databaseName(db))
 	return ok && (def.Mode == space.Eventual || def.Mode == space.Replicated && cs.readOnly)
 }
 
