@@ -122,7 +122,7 @@ func (r *Role) Enter(t testing.TB, g *grid.Grid, logIn func(token string)) {
 }
 
 // Tally returns what compares an answer with the one expected. When the test ends it logs the
-// line that scripts/security adds up.
+// line that make security adds up.
 func Tally(t testing.TB) func(r *Role, what any, want, allowed bool) {
 	var checked, wronglyAllowed, wronglyRefused int
 	t.Cleanup(func() { t.Logf("tally %s %d %d %d", t.Name(), checked, wronglyAllowed, wronglyRefused) })

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 	"github.com/spacegrid/spacegrid/internal/proof/runner/suite"
 )
 
@@ -28,16 +29,6 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// need skips the test if a program is missing, unless all are required.
-func need(t *testing.T, program string) {
-	t.Helper()
-	_, err := exec.LookPath(program)
-	if err != nil && os.Getenv("SPACEGRID_REQUIRE") == "" {
-		t.Skipf("%s is not installed (apt-get install %[1]s)", program)
-	}
-	must(t, err)
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -53,7 +44,7 @@ type clone struct {
 }
 
 func newClone(t *testing.T, table ...suite.Suite) clone {
-	need(t, "git")
+	programtest.Need(t, "git")
 	c := clone{t, t.TempDir(), table}
 	c.write(".gitignore", "/bin/\n")
 	c.write("go.mod", "module example.test/m\n\ngo 1.26\n")
@@ -145,7 +136,7 @@ func TestTheRunnerLinksNothingOfTheProduct(t *testing.T) {
 // The Makefile passes every name that it has no rule for to the runner, even that of a directory, and asks for a dry
 // run only under -n. A dry run by mistake would pass CI without checking anything.
 func TestMakeCallsTheRunner(t *testing.T) {
-	need(t, "make")
+	programtest.Need(t, "make")
 	c := newClone(t)
 	for _, name := range []string{"../../../Makefile", "../../../deploy/deploy.mk", "../../../scripts/env"} {
 		text, err := os.ReadFile(name)

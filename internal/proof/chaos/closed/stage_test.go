@@ -31,7 +31,7 @@ import (
 var (
 	wanted   = flag.Bool("closed", false, "run the tests of secured grids")
 	released = flag.String("released", "", "the first release")
-	clients  = flag.String("clients", "", "the folder into which scripts/security has installed the clients")
+	clients  = flag.String("clients", "", "the folder into which make security-clients has installed the clients")
 )
 
 var must = labtest.Must

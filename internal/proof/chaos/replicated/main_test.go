@@ -282,7 +282,7 @@ func value[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-// figure logs a field of the closing line of scripts/replicated.
+// figure logs a field of the closing line of make replicated.
 func figure[N ~int | ~int64](t *testing.T, name string, n N) {
 	t.Helper()
 	t.Logf("figure %s %d", name, n)

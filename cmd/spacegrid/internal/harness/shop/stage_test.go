@@ -208,7 +208,7 @@ func wantNoFailure(t *testing.T, when string, calls []call) {
 	}
 }
 
-// figure logs a field of the closing line of scripts/autoscale.
+// figure logs a field of the closing line of make autoscale.
 func figure[N ~int | ~int64](t *testing.T, name string, n N) {
 	t.Helper()
 	t.Logf("figure %s %d", name, n)
