@@ -121,7 +121,7 @@ func newNode(cfg NodeConfig) *localNode {
 		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
 	}
 	n.capacity = capacity.NewManager(n.Member, nodeOfMember{n}, &n.wg, n.capacityConfig())
-	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background())
+	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background()) //nolint:fatcontext // it derives from no other
 	return n
 }
 

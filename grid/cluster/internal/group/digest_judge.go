@@ -53,6 +53,7 @@ func Judge(digests []VoterDigest) DigestVerdict {
 	return v
 }
 
+// CompareServers orders replicas by member, and then by incarnation.
 func CompareServers(a, b replica.ServerID) int {
 	return cmp.Or(cmp.Compare(a.Member, b.Member), cmp.Compare(a.Incarnation, b.Incarnation))
 }

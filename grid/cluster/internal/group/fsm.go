@@ -76,7 +76,7 @@ func (h *FSM) Partition(p space.PartitionID) *Hosted { return (*h.partitions.Loa
 func (h *FSM) All() map[space.PartitionID]*Hosted { return *h.partitions.Load() }
 
 // PartitionSet is All as a pointer, which changes whenever a partition arrives, leaves or is replaced.
-func (h *FSM) PartitionSet() *map[space.PartitionID]*Hosted { return h.partitions.Load() }
+func (h *FSM) PartitionSet() *map[space.PartitionID]*Hosted { return h.partitions.Load() } //nolint:gocritic // callers compare the pointer
 
 // AppendCommand appends a command in its log format: the partition, the leader's timestamp on the
 // partition's clock, and the encoded command.

@@ -25,6 +25,7 @@ const maxTapBytes = 128 << 20
 // maxTappedBytes limits one command of a copy. The part of a one-phase commit comes with its reply.
 const maxTappedBytes = 3 * replica.MaxCommandBytes
 
+// ErrOutrun means that a copy has lost a command, or cannot catch up.
 var ErrOutrun = errors.New("the partition is written faster than it is copied (raise the copy rate)")
 
 // CommandTap buffers the applied commands of one partition until they are sent to the target.

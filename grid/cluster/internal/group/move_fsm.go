@@ -21,6 +21,7 @@ const Itself space.PartitionID = control.MaxPartitions
 // StepKind is the kind of a MoveStep. The numbers are part of the log format.
 type StepKind uint8
 
+// The steps of a move, which move.go in package cluster explains.
 const (
 	StepFreeze  StepKind = 1 // in the log of the source
 	StepThaw    StepKind = 2
@@ -51,6 +52,7 @@ type MoveStep struct {
 	Wall            int64      // thaw, adopt: the wall clock
 }
 
+// Encode returns the step as a command for the pseudo partition Itself.
 func (s *MoveStep) Encode() []byte {
 	e := &codec.Encoder{}
 	e.Byte(byte(s.Kind))

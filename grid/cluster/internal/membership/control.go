@@ -137,7 +137,7 @@ func (cp *ControlPlane) Decide(ctx context.Context, c control.Command) (control.
 	}
 }
 
-// DecideOrFail is like decide, but returns a rejection as an error.
+// DecideOrFail is like Decide, but returns a rejection as an error.
 func (cp *ControlPlane) DecideOrFail(ctx context.Context, c control.Command) error {
 	reply, err := cp.Decide(ctx, c)
 	if err != nil {
@@ -242,7 +242,7 @@ func (cp *ControlPlane) Refresh(ctx context.Context) error {
 	return cp.Reach(ctx, version)
 }
 
-// Agree is like refresh, but wraps a failure in ErrUnavailable, for callers that cannot proceed
+// Agree is like Refresh, but wraps a failure in ErrUnavailable, for callers that cannot proceed
 // with stale state.
 func (cp *ControlPlane) Agree(ctx context.Context) error {
 	if err := cp.Refresh(ctx); err != nil {

@@ -51,6 +51,7 @@ type UpgradeView struct {
 	version uint64 // of the control state that Members was taken from
 }
 
+// UpgradeMember is one member in an UpgradeView.
 type UpgradeMember struct {
 	Name    control.MemberID `json:"name"`
 	Version string           `json:"version"` // of the program; empty if not reported

@@ -169,6 +169,7 @@ func (ps *PeerServer) Peers() []gossip.Peer {
 	return slices.DeleteFunc(ps.known(), func(p gossip.Peer) bool { return p.Status != gossip.Alive && p.Status != gossip.Suspect })
 }
 
+// GossipAddr returns the address that others can use as a seed, or "" if there is no listener.
 func (ps *PeerServer) GossipAddr() string {
 	for _, p := range ps.Peers() {
 		if ps.Gossip != nil && p.Member == ps.identity.ID {

@@ -101,6 +101,7 @@ func (m *Storage) Damaged(err error) error {
 	return errors.Join(err, m.Logs.Damaged(err))
 }
 
+// Snapshots returns the configuration of a group's snapshot storage.
 func (m *Storage) Snapshots(g control.GroupID) replica.SnapshotStoreConfig {
 	cfg := m.snapshotRoot()
 	cfg.Dir = filepath.Join(cfg.Dir, strconv.Itoa(int(g)))
@@ -126,6 +127,7 @@ func (m *Storage) meta(name string) ([]byte, error) {
 	return b, err
 }
 
+// KeptNumber returns the number in a metadata record, or otherwise if there is no such record.
 func (m *Storage) KeptNumber(name string, otherwise uint64) (uint64, error) {
 	b, err := m.meta(name)
 	if err != nil || b == nil {

@@ -53,6 +53,7 @@ type StoredPartition struct {
 	Unfinished uint64
 }
 
+// StoredOf describes the contents of a member's store.
 func (ps *PeerServer) StoredOf(ctx context.Context, id control.MemberID) (StoredGrid, error) {
 	if id == ps.identity.ID {
 		return ps.Stored(ctx)
