@@ -37,8 +37,7 @@ const (
 // One request is in flight at a time (four on a slow link), and callers that arrive meanwhile queue
 // up. When the response arrives, the first queued caller flushes: it sends as much of the queue as
 // fits, from its own goroutine, and distributes the results. There is no background goroutine and
-// no batching timer, so batches grow with the load and a lone call is sent at once. Large batches
-// are aligned with those for other groups: see flushBarrier.
+// no batching timer, so batches grow with the load and a lone call is sent at once.
 //
 // Callers share only the round trip. Each assigns identities to its commands, encodes them and
 // decodes the replies itself, except that plain writes share commands under high concurrency: see
@@ -57,7 +56,6 @@ type requestBatcher struct {
 	// minCallsToCoalesce calls.
 	coalescing atomic.Bool
 	coalescer  writeCoalescer
-	barrier    *flushBarrier // nil for reads, whose quorum checks are too cheap to wait for
 	// typicalLatency is the current duration of shared requests, in nanoseconds.
 	typicalLatency atomic.Int64
 
@@ -69,8 +67,6 @@ type requestBatcher struct {
 		// fastest is the lowest latency seen from asked, the member that answered last.
 		fastest time.Duration
 		asked   control.MemberID
-		took    time.Duration // latency of the last request
-		waiters int           // callers in the last request
 	}
 }
 
@@ -292,12 +288,6 @@ func (w *requestBatcher) submit(ctx context.Context, x *batchWaiter, carry func(
 			return w.abandon(x)
 		}
 	}
-	if took, ok := w.needsBarrier(); ok {
-		if w.barrier.await(ctx, took); ctx.Err() != nil {
-			return w.abandon(x)
-		}
-		defer w.barrier.exit(w.barrier.enter())
-	}
 	if w.lastShared.Load() {
 		// The callers of the last request have just been woken and are about to submit again. Yield, so
 		// that they do not narrowly miss this batch.
@@ -305,15 +295,6 @@ func (w *requestBatcher) submit(ctx context.Context, x *batchWaiter, carry func(
 	}
 	carry()
 	return waiterDone
-}
-
-// needsBarrier reports whether the next request should wait at the flush barrier, and returns the
-// latency of the last one. A slow link skips the barrier and has several requests in flight
-// instead.
-func (w *requestBatcher) needsBarrier() (took time.Duration, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.mu.took, w.barrier != nil && w.mu.waiters >= minWaitersForBarrier && w.mu.fastest < slowLinkLatency
 }
 
 // enqueue adds a waiter to the queue and reports whether it must flush the next request.
@@ -387,7 +368,7 @@ func (w *requestBatcher) takeBatch() []*batchWaiter {
 		commands = 0
 	}
 	w.coalescing.Store(max(commands, w.mu.calls) >= minCallsToCoalesce)
-	w.mu.calls, w.mu.waiters = commands, n
+	w.mu.calls = commands
 	w.promoteNextLocked()
 	return batch
 }
@@ -407,7 +388,6 @@ func (w *requestBatcher) recordLatency(m control.MemberID, took time.Duration) {
 	if m != w.mu.asked || took < w.mu.fastest {
 		w.mu.asked, w.mu.fastest = m, took
 	}
-	w.mu.took = took
 }
 
 // flushWrites takes a batch, sends its commands in one request without retrying, and completes its

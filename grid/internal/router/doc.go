@@ -12,9 +12,8 @@
 // # Batching
 //
 // Concurrent calls to one raft group share a request (requestBatcher). Under high concurrency,
-// plain writes to one partition also share a command (coalescedCommand), and batches for different
-// groups are sent together (flushBarrier). Calls of handlers for a hot key share a request too
-// (callBatcher). A call that fails in a batch is retried alone.
+// plain writes to one partition also share a command (coalescedCommand). Calls of handlers for a
+// hot key share a request too (callBatcher). A call that fails in a batch is retried alone.
 //
 // # Files
 //

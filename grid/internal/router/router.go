@@ -91,8 +91,7 @@ type Router struct {
 	// The phases and reads of transactions have batchers of their own. A plain write may wait for a lock, and
 	// must not delay the commit that releases it. The reads need no quorum check.
 	phaseBatchers, tentativeBatchers [control.GroupLimit + 1]requestBatcher
-	barrier                          flushBarrier // shared by writeBatchers
-	waiters                          sync.Pool    // of *batchWaiter
+	waiters                          sync.Pool // of *batchWaiter
 	// answers pools empty channels for batched calls. Pools of channels are not global, because a
 	// channel belongs to the synctest bubble that made it.
 	answers sync.Pool
@@ -113,9 +112,6 @@ func NewRouter(cfg RouterConfig) *Router {
 	r.sessions.Store(new([]*session))
 	r.txns = newCoordinator(r)
 	r.keyLoads.seed, r.keyLoads.began = maphash.MakeSeed(), time.Now()
-	for g := range r.writeBatchers {
-		r.writeBatchers[g].barrier = &r.barrier
-	}
 	for i := range r.invocations {
 		r.invocations[i] = rpc.NewLinks(cfg.Dial)
 	}
