@@ -254,7 +254,7 @@ func TestDeadLettersOfANewSpace(t *testing.T) {
 				key += "k"
 			}
 			g := c.Member(c.Leader(key))
-			c.Await("all feed the sink", func() bool { return len(inspectSinks(t, c.Member(late))) > 0 })
+			c.Await("both feed the sink", func() bool { return len(inspectSinks(t, g)) > 0 && len(inspectSinks(t, c.Member(late))) > 0 })
 			c.Isolate(late)
 			time.AfterFunc(200*time.Millisecond, c.Heal)
 			def, err := g.CreateSpace(ctx, space.Definition{Name: name, Shape: space.ShapeBytes})
