@@ -30,6 +30,19 @@ func (c *clique) knownEverywhere(g *Gossip, want Meta) bool {
 	return seen == len(c.members)
 }
 
+// logViewsOnFailure logs what each member knows of the others. The library draws its own random numbers, so a failed run
+// cannot be repeated.
+func (c *clique) logViewsOnFailure() {
+	if !c.t.Failed() {
+		return
+	}
+	for name, g := range c.members {
+		g.mu.Lock()
+		c.t.Logf("%s at %s has the peers %+v, and the twins %+v", name, g.self, g.mu.peers, g.mu.twins)
+		g.mu.Unlock()
+	}
+}
+
 // Two members that are killed and swap their addresses are followed before the failure detector could
 // notice, and their later announcements are heard. A new incarnation is followed after it has noticed.
 func TestRestartedMembersAreFollowed(t *testing.T) {
@@ -41,6 +54,7 @@ func TestRestartedMembersAreFollowed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newClique(t)
 				defer c.close()
+				defer c.logViewsOnFailure()
 				seed := c.startAt("a", metaOf("a")).self.String()
 				b, d := metaOf("b"), metaOf("d")
 				c.startAt("b", b, seed)
