@@ -83,7 +83,7 @@ type localNode struct {
 	// storedAtStart caches the description of the store for the reads during a cold start.
 	storedAtStart atomic.Pointer[StoredGrid]
 
-	opened  atomic.Bool // set once cgroup and router exist
+	opened  atomic.Bool // set once ControlRaft and router exist
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	closing chan struct{} // one-slot semaphore held during Close; a channel for the same reason as holding
