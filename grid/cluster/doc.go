@@ -14,7 +14,8 @@
 //
 // # Packages
 //
-// These lie below this one, and aliases.go re-exports their released names:
+// These lie below this one, and aliases.go re-exports their released names. control, rpc and router are in grid/internal,
+// and all others in this package's directory internal:
 //
 //   - control: [State], the replicated cluster state, and [Desired], the target placement of replicas.
 //   - gossip: [Gossip], the failure detector. It provides hints and never makes decisions.

@@ -41,7 +41,7 @@ func Run(ctx context.Context, c Config) error {
 	if err != nil {
 		return err
 	}
-	l.notef("building %s; the first build also compiles Spacegrid", c.Dir)
+	l.notef("building %s; the first build may have to compile Spacegrid", c.Dir)
 	l.built = seen
 	l.rebuild(ctx, true)
 	ticker := time.NewTicker(pollEvery)
