@@ -110,16 +110,20 @@ func (u *upgrade) mixed() bool {
 }
 
 // bothLead waits until members of each build that runs lead groups, and notes whose member
-// leads the control group.
+// leads the control group. A grid of one group, as 0.6.0 and later form, has only one leader at a time.
 func (u *upgrade) bothLead(ctx context.Context) error {
 	err := lab.Poll(ctx, leadTime, "wait until members of each build lead", func(ctx context.Context) error {
 		led, err := u.lab.Leaders(ctx)
 		if err != nil {
 			return err
 		}
-		by := map[build]bool{}
+		by, groups := map[build]bool{}, 0
 		for i, m := range u.lab.All() {
 			by[u.is[i]] = by[u.is[i]] || len(led[m.Name()]) > 0
+			groups += len(led[m.Name()])
+		}
+		if groups == 1 {
+			return nil
 		}
 		for b, leads := range by {
 			if !leads {
