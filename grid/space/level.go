@@ -82,6 +82,13 @@ const (
 	// the dead-letter space has its key.
 	LevelJobs Level = 17
 
+	// LevelMethods lets a call of a handler commit in several partitions under its caller's identity, and lets a
+	// transaction validate a query that has an order and a limit.
+	LevelMethods Level = 18
+
+	// LevelTables lets the entries of a table that the grid owns get back what the database has made of their rows.
+	LevelTables Level = 19
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelJobs
+	NewestLevel = LevelTables
 )
