@@ -10,10 +10,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
 // Handler is application code that runs as one transaction next to its data, like a stored
-// procedure: on the leader of a partition or, in a grid that prefers one group, on any of its replicas.
+// procedure, on a member that holds the request's key. It may read, write and search any partition.
 // Package processingunit registers handlers. A Handler must be safe for concurrent use.
 //
 // Handlers use optimistic concurrency control. What Serve reads through tx is validated at commit,
@@ -43,9 +44,7 @@ type handlerRegistry struct {
 	mu     sync.RWMutex
 	byName map[handlerName]*hostedHandler
 	host   *hosting.Host
-	// across counts the handlers that may use any partition, and grid is the handle for their transactions.
-	across atomic.Int32
-	grid   atomic.Pointer[Grid]
+	grid   atomic.Pointer[Grid] // the handle of the member, once it has a handler
 
 	scatterSlots chan struct{}
 	port         atomic.Pointer[Handler] // of access.PortUnit
@@ -73,6 +72,13 @@ func (g *Grid) Host() *hosting.Host { return &g.host }
 // Handle registers a unit's handler on the embedded member. Register it on every member that may
 // lead one of its partitions. Handle fails on a remote handle, and if the name is taken.
 func (g *Grid) Handle(unit, name string, h Handler) error {
+	if b, ok := h.(hosting.Bounded); ok && g.node == nil && b.Bounds().Workers != nil {
+		hosted := g.hostHandler(unit, name, h)
+		hosted.Workers.Serve(name, func(ctx context.Context, request []byte, answer func([]byte)) {
+			hosted.serveMember(ctx, unit, name, request, answer)
+		})
+		return nil
+	}
 	if g.node == nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a remote handle hosts no handlers", Hint: "open a member with grid.Open"}
 	}
@@ -87,17 +93,24 @@ func (g *Grid) Handle(unit, name string, h Handler) error {
 	if _, taken := g.handlers.byName[key]; taken {
 		return &space.Error{Code: space.CodeExists, Detail: fmt.Sprintf("unit %q already has a handler %q", unit, name)}
 	}
-	bounds := hosting.Bounds{Remember: hosting.DefaultRemember}
-	if b, ok := h.(hosting.Bounded); ok {
-		bounds = b.Bounds()
-	}
-	if bounds.Across {
-		g.handlers.grid.Store(g)
-		g.handlers.across.Add(1)
-	}
-	g.handlers.byName[key] = &hostedHandler{h, bounds, g.host.Task(unit, hosting.Handler, name, nil), g}
+	g.handlers.grid.Store(g)
+	g.handlers.byName[key] = g.hostHandler(unit, name, h)
 	g.host.Deployments.End(unit) // a program may register its handlers without package processingunit
 	return nil
+}
+
+func (g *Grid) hostHandler(unit, name string, h Handler) *hostedHandler {
+	hosted := &hostedHandler{Handler: h, Bounds: hosting.Bounds{Remember: hosting.DefaultRemember}, task: g.host.Task(unit, hosting.Handler, name, nil), g: g}
+	if b, ok := h.(hosting.Bounded); ok {
+		hosted.Bounds = b.Bounds()
+	}
+	if _, confined := h.(scatter.Handler); !confined {
+		hosted.route = new(groupRoute)
+	}
+	if hosted.Workers != nil {
+		hosted.offload = &methodOffload{method: hosted.Workers.Method(g.host.Dispatcher(), name)}
+	}
+	return hosted
 }
 
 // Unhandle unregisters a handler. Calls in progress finish normally.
@@ -107,9 +120,6 @@ func (g *Grid) Unhandle(unit, name string) {
 	}
 	g.handlers.mu.Lock()
 	defer g.handlers.mu.Unlock()
-	if h := g.handlers.byName[handlerName{unit, name}]; h != nil && h.Across {
-		g.handlers.across.Add(-1)
-	}
 	delete(g.handlers.byName, handlerName{unit, name})
 }
 
@@ -136,10 +146,12 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		h.host.Task("", hosting.Handler, "", nil).Report(hosting.Unknown, "a handler is called that this member does not have", "called", call.Unit+"/"+call.Handler)
 		return nil, ErrUnknownHandler
 	}
-	if handler.Across { // it was registered after the call arrived
+	view := v.(leaderView)
+	if handler.needsTransact(call, view.Level()) { // it was registered after the call arrived, or the level has risen since
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
-	ops, err := handler.invoke(ctx, call, v.(leaderView))
+	ops, err := handler.invoke(ctx, call, view)
+	handler.route.count(err)
 	markWritten(ops)
 	return ops, err
 }

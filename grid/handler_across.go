@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,9 +17,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
-// A handler that may use any partition runs in Transact, on the member that leads the partition of its
-// routing key, unless a follower has committed it first. All callers of a hot key therefore
-// share that member's queue and its batches.
+// A call that is not one command of its group runs in Transact, on the member that leads the partition of its routing
+// key. All callers of a hot key therefore share that member's queue and its batches. That applies to a call that uses
+// several groups, to a retry, and below LevelMethods to every call of a method that was added with HandleAcross.
 //
 // The commit is not one command of that partition, whose session table could recognize a retry. So every
 // call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
@@ -33,13 +34,49 @@ const (
 	recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
 )
 
-// Across reports whether a call is for a handler that may use any partition.
-func (h *handlerRegistry) Across(call *cluster.Invocation) bool {
-	if h.across.Load() == 0 {
-		return false
+// A handler starts in Transact while more than a fifth of its runs meet another group, because each of those is wasted.
+// Every probeEvery-th call still tries its group, so that the handler returns there when the groups have merged.
+const (
+	otherGroupWeight = 4
+	maxOtherGroup    = 64
+	probeEvery       = 32
+)
+
+// groupRoute predicts whether a handler's next call stays in the group of its routing key.
+type groupRoute struct {
+	// otherGroup is a saturating counter: it rises with each run that meets another group, and falls with the others.
+	otherGroup atomic.Int32
+	skipped    atomic.Uint32
+}
+
+// count records the error of a run in the group. r may be nil.
+func (r *groupRoute) count(err error) {
+	switch {
+	case r == nil:
+	case err != nil && errors.Is(err, rpc.ErrOtherGroup):
+		r.otherGroup.Store(min(r.otherGroup.Load()+otherGroupWeight, maxOtherGroup))
+	case r.otherGroup.Load() > 0:
+		r.otherGroup.Add(-1)
 	}
+}
+
+func (r *groupRoute) skipsGroup() bool {
+	return r.otherGroup.Load() >= maxOtherGroup/2 && r.skipped.Add(1)%probeEvery != 0
+}
+
+// needsTransact reports whether a call must not commit as a command of its group. From LevelMethods on that holds for a
+// retry: an earlier attempt may have run in Transact, where only the deduplication record tells.
+func (h *hostedHandler) needsTransact(call *cluster.Invocation, level space.Level) bool {
+	if level < space.LevelMethods {
+		return h.Across
+	}
+	return call.Repeat && h.route != nil
+}
+
+// Across reports whether a call whose home has the given level runs in Transact from the start.
+func (h *handlerRegistry) Across(call *cluster.Invocation, level space.Level) bool {
 	handler := h.find(call)
-	return handler != nil && handler.Across
+	return handler != nil && (handler.needsTransact(call, level) || handler.route != nil && handler.route.skipsGroup())
 }
 
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
@@ -62,7 +99,11 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 	if handler == nil || g == nil {
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
-	ctx, cancel := context.WithTimeout(access.With(ctx, nil), min(max(left-identityMargin, txqueue.RunTimeout), cluster.DefaultTimeout))
+	timeout := max(left-identityMargin, txqueue.RunTimeout)
+	if handler.Timeout > 0 {
+		timeout = min(timeout, max(2*handler.Timeout, cluster.DefaultTimeout))
+	}
+	ctx, cancel := context.WithTimeout(access.With(ctx, nil), timeout)
 	defer cancel()
 	if err := g.handle.OpenAnswers(ctx); err != nil {
 		return nil, acrossError(err)
@@ -88,7 +129,7 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 	return ops, nil
 }
 
-// acrossCall is one call of a handler that may use any partition.
+// acrossCall is one call that runs in Transact.
 type acrossCall struct {
 	handler *hostedHandler
 	call    *cluster.Invocation
@@ -132,7 +173,7 @@ func (x *acrossCall) run(s *gridSource) error {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}
-	x.record.Response, err = x.attempt(tx)
+	x.record.Response, err = x.attempt(s)
 	switch {
 	case tx.broken != nil:
 		return tx.broken
@@ -149,6 +190,11 @@ func (x *acrossCall) run(s *gridSource) error {
 			x.written |= spaceBit(e.key.space)
 		}
 	}
+	for i := range tx.imported {
+		if opWrites(tx.imported[i]) {
+			x.written |= spaceBit(tx.imported[i].Space)
+		}
+	}
 	value, err := Marshal(&x.record)
 	if err != nil {
 		return err
@@ -157,10 +203,11 @@ func (x *acrossCall) run(s *gridSource) error {
 }
 
 // attempt runs the handler once.
-func (x *acrossCall) attempt(tx *Tx) ([]byte, error) {
+func (x *acrossCall) attempt(s *gridSource) ([]byte, error) {
+	tx := &s.tx
 	outer, errorType := tx.ctx, ""
 	tx.ctx = x.trace.BeginAttempt(outer)
-	response, err := x.handler.run(tx, x.abandon)
+	response, err := x.handler.execute(tx, s, x.abandon)
 	if tx.ctx = outer; err != nil {
 		errorType = tracing.HandlerError
 	}
@@ -176,7 +223,7 @@ func (x *acrossCall) abandon(err error) {
 
 // dropWrites turns a transaction into one that has only read.
 func (tx *Tx) dropWrites() {
-	tx.messages = txMessages{}
+	tx.messages, tx.imported = txMessages{}, slices.DeleteFunc(tx.imported, opWrites)
 	for _, x := range tx.order {
 		if x.acks() {
 			x.token, x.looked = Token{}, false

@@ -55,7 +55,7 @@ func (g *Grid) CallOnce(ctx context.Context, id, unit, handler string, key, requ
 // invokeOnce is invoke for a call with an id. Every outcome goes through the log, guarded by a
 // check of the deduplication record: a duplicate may be just ahead of this call, and may be the
 // reason why the handler rejects it.
-func (h *hostedHandler) invokeOnce(s *partitionSource) ([]space.Op, error) {
+func (h *hostedHandler) invokeOnce(s *groupSource) ([]space.Op, error) {
 	def := s.view.Definition(answerSpace)
 	if def == nil {
 		return nil, fmt.Errorf("%w: this member has not heard of space %s", ErrUnavailable, answerSpace)
@@ -68,7 +68,7 @@ func (h *hostedHandler) invokeOnce(s *partitionSource) ([]space.Op, error) {
 	case known:
 		return a.appendTo(s.command(false)), nil
 	}
-	a.Response, err = h.run(&s.tx, s.view.Abandon)
+	a.Response, err = h.execute(&s.tx, s, s.view.Abandon)
 	if broken := s.commit(err == nil); broken != nil {
 		return s.ops, broken
 	}
@@ -79,7 +79,7 @@ func (h *hostedHandler) invokeOnce(s *partitionSource) ([]space.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.appendTo(append(s.ops, space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
+	return a.appendTo(append(s.ops, space.Op{Code: space.OpWrite, Home: s.run.call.Partition, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
 }
 
 // recall reads the deduplication record of a call. If there is none, it returns the start of a new one.

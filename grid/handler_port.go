@@ -72,7 +72,7 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 	if handler == nil || v.CountRun() > maxPortRuns {
 		return nil, &HandlerError{Code: codePortBusy}
 	}
-	s := newPartitionSource(ctx, call, v, nil)
+	s := newGroupSource(ctx, call, v, nil)
 	tx, port := &s.tx, &hosting.PortTxn{Receivers: v.Receivers}
 	response, err := (*handler).Serve(hosting.WithOptions(ctx, hosting.Options{Txn: port}), &s.run.txn, call.Body)
 	if slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.torn }) {
@@ -116,7 +116,7 @@ func (tx *Tx) predict(v batchView, state *cluster.State) {
 		if x.keepsLease {
 			e.Deadline = x.entry.Deadline
 		} else if lease > 0 {
-			e.Deadline = v.Now().Add(lease)
+			e.Deadline = v.Now(x.partition).Add(lease)
 		}
 		var elements *structure.Structure
 		if x.elements != nil {

@@ -29,6 +29,8 @@ var errStaleRun = fmt.Errorf("%w: others change what the handler reads before it
 // handlerRun is one run of a handler in a transaction, whatever its source.
 type handlerRun struct {
 	call *cluster.Invocation
+	// onWorker says that the process is a worker, and wholeQueries that AllowPartialQuery has no effect.
+	onWorker, wholeQueries bool
 	// scope and txn are the context and the transaction that the handler receives.
 	scope hosting.Run
 	txn   Txn
@@ -53,24 +55,33 @@ type hostedHandler struct {
 	hosting.Bounds
 	task *hosting.Task
 	g    *Grid
+	// route is nil for a handler that is confined to one partition at every level.
+	route *groupRoute
+	// offload is nil unless workers may run the handler.
+	offload *methodOffload
 }
 
 // invoke runs one call, and returns what cluster.Invoker does.
 func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v leaderView) ([]space.Op, error) {
-	s := newPartitionSource(ctx, call, v, h.g)
+	s := newGroupSource(ctx, call, v, h.g)
 	buf := borrowBuffer(&s.tx)
 	defer buf.release(&s.tx)
 	if call.ID != "" {
 		return h.invokeOnce(s)
 	}
-	response, err := h.run(&s.tx, v.Abandon)
+	response, err := h.execute(&s.tx, s, v.Abandon)
 	if broken := s.commit(err == nil); broken != nil {
 		return s.ops, broken
 	}
-	if err != nil {
-		return s.ops, refusalOf(err)
+	switch {
+	case err == nil:
+		return append(s.ops, respond(response)), nil
+	case s.tx.imported != nil: // only the log can tell whether a worker's reads were current
+		var outcome dedupRecord
+		outcome.refuse(err)
+		return outcome.appendTo(s.ops), nil
 	}
-	return append(s.ops, respond(response)), nil
+	return s.ops, refusalOf(err)
 }
 
 func respond(response []byte) space.Op {
@@ -155,11 +166,12 @@ func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 		if r := recover(); r != nil {
 			h.task.Report(hosting.Panicked, "a handler has panicked", "panic", r, "stack", string(debug.Stack()))
 			err = &HandlerError{
-				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of the member has the stack)", tx.handler.call.Handler, tx.handler.call.Unit, r),
+				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of its process has the stack)", tx.handler.call.Handler, tx.handler.call.Unit, r),
 			}
 		}
 	}()
 	run := tx.handler
+	run.wholeQueries = h.Across
 	run.scope = hosting.Run{Context: tx.ctx, Task: h.task, RefuseWrites: h.RefuseWrites}
 	return h.Serve(&run.scope, &run.txn, run.call.Body)
 }

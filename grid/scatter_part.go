@@ -129,7 +129,7 @@ func (h *handlerRegistry) takeScatterSlot(ctx context.Context) bool {
 
 // reduce merges results, within the limits of any run of the handler.
 func (h *hostedHandler) reduce(ctx context.Context, call cluster.Invocation, results [][]byte) ([]byte, error) {
-	reducer := hostedHandler{scatterReducer{h.Handler.(scatter.Handler), results}, h.Bounds, h.task, h.g}
+	reducer := hostedHandler{Handler: scatterReducer{h.Handler.(scatter.Handler), results}, Bounds: h.Bounds, task: h.task, g: h.g}
 	return reducer.runDetached(ctx, &call, nil)
 }
 

@@ -31,7 +31,10 @@ func newScatterSource(ctx context.Context, call *cluster.Invocation, snapshot *s
 	return s
 }
 
-func (s *scatterSource) fetch(x *txEntry, _ bool) error { return s.tx.fetchFrom(&s.view, x) }
+func (s *scatterSource) fetch(x *txEntry, _ bool) error {
+	e, code := s.view.Get(x.key.space, x.entry.Key)
+	return s.tx.fetched(x, &e, code)
+}
 
 func (s *scatterSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
 	return s.view.query(s.tx.ctx, def, q.template, q.condition, one)
@@ -53,8 +56,12 @@ func (s *scatterSource) definition(name string) (*space.Definition, error) {
 
 func (s *scatterSource) level() space.Level { return space.LevelFirst }
 
-func (s *scatterSource) checkKey(def *space.Definition, key []byte) error {
-	return s.run.checkPartition(def, key, s.view.Partitions())
+func (s *scatterSource) locate(def *space.Definition, key []byte) (space.PartitionID, error) {
+	p := def.PartitionOf(key, s.view.Partitions())
+	if p != s.run.call.Partition {
+		return p, s.run.foreignKey(def, key)
+	}
+	return p, nil
 }
 
 func (s *scatterSource) checkLimits() error { return nil }

@@ -41,8 +41,8 @@ var (
 	ErrTransactionForgotten = cluster.ErrTxnForgotten
 )
 
-// Tx is one attempt of a transaction. In [Grid.Transact] it may use any partitions. In a handler,
-// keys outside the request's partition are ErrCrossPartition.
+// Tx is one attempt of a transaction. It may use any keys, except that in a part of a scatter those
+// of other partitions are ErrCrossPartition.
 //
 // A Tx is not safe for concurrent use, and is valid only until the function that received it
 // returns. The entries that it returns are copies. Do not modify a value that you have passed to it
@@ -58,8 +58,10 @@ type Tx struct {
 	order   []*txEntry          // in order of first access
 	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
-	bytes   int
-	writes  uint32 // calls that have written or removed an entry
+	// imported has the checks and writes of a run on a worker, with their partitions in Home.
+	imported []space.Op
+	bytes    int
+	writes   uint32 // calls that have written or removed an entry
 	// messages are published after the commit.
 	messages txMessages
 	// conflict is set once the read set is known to be stale.
@@ -75,15 +77,16 @@ type txnKey struct {
 
 // txEntry is an entry as the transaction sees it.
 type txEntry struct {
-	key     txnKey
-	looked  bool          // it was read: version is validated at commit
-	version space.Seq     // as read; 0: absent, or an uncommitted write of a preceding call
-	stored  bool          // it existed when it was read
-	entry   Entry         // including the transaction's own writes
-	present bool          // it exists after the transaction's own writes
-	written bool          // the transaction wrote or removed it
-	lease   time.Duration // requested by the write
-	place   order.Place   // of the write among those of the transaction
+	key       txnKey
+	partition space.PartitionID
+	looked    bool          // it was read: version is validated at commit
+	version   space.Seq     // as read; 0: absent, or an uncommitted write of a preceding call
+	stored    bool          // it existed when it was read
+	entry     Entry         // including the transaction's own writes
+	present   bool          // it exists after the transaction's own writes
+	written   bool          // the transaction wrote or removed it
+	lease     time.Duration // requested by the write
+	place     order.Place   // of the write among those of the transaction
 
 	dropped bool // it was written, and the write was taken back: entry is not the stored one
 	// speculative means that the entry was read from the uncommitted writes of a preceding
@@ -118,6 +121,7 @@ func (x *txEntry) found(e *space.Entry, present bool) {
 // txQuery is a search of one partition. The commit validates that it has no new matches (phantoms).
 type txQuery struct {
 	partition space.PartitionID
+	def       *space.Definition
 	space     space.ID
 	template  []byte
 	condition []byte
@@ -299,14 +303,15 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	if def.Mode == space.Eventual {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
-	if err := tx.source.checkKey(def, key); err != nil {
+	p, err := tx.source.locate(def, key)
+	if err != nil {
 		return nil, err
 	}
-	return tx.entry(txnKey{def.ID, string(key)})
+	return tx.entry(txnKey{def.ID, string(key)}, p)
 }
 
 // entry returns the view of an entry, creating it on first access.
-func (tx *Tx) entry(k txnKey) (*txEntry, error) {
+func (tx *Tx) entry(k txnKey, p space.PartitionID) (*txEntry, error) {
 	if x := tx.lookup(k); x != nil {
 		return x, nil
 	}
@@ -314,7 +319,7 @@ func (tx *Tx) entry(k txnKey) (*txEntry, error) {
 		tx.spare = make([]txEntry, 1)
 	}
 	x := &tx.spare[0]
-	x.key, x.entry.Key, tx.spare = k, []byte(k.key), tx.spare[1:]
+	x.key, x.partition, x.entry.Key, tx.spare = k, p, []byte(k.key), tx.spare[1:]
 	if tx.order == nil {
 		tx.order = make([]*txEntry, 0, fewKeys)
 	}
@@ -343,9 +348,9 @@ func (tx *Tx) lookup(k txnKey) *txEntry {
 }
 
 // failed returns the error of a read. If the grid and not the entry has caused it, the run of a handler is
-// discarded, whatever that makes of the error.
+// discarded, whatever that makes of the error. So is a run on a worker, which may only lack a right.
 func (tx *Tx) failed(err error) error {
-	if tx.conflict != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, ErrLineFull) {
+	if err != nil && tx.handler != nil && tx.handler.onWorker || tx.conflict != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrClosed) || errors.Is(err, ErrLineFull) {
 		tx.discardHandlerRun(err)
 	}
 	return err
@@ -360,5 +365,5 @@ func (tx *Tx) discardHandlerRun(reason error) {
 
 // wrote reports whether the transaction has anything to commit.
 func (tx *Tx) wrote() bool {
-	return slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.written || x.acks() })
+	return slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.written || x.acks() }) || slices.ContainsFunc(tx.imported, opWrites)
 }

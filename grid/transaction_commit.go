@@ -56,10 +56,17 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 	for i := range s.tx.queries {
 		add(s.tx.queries[i].partition, s.tx.queries[i].check())
 	}
+	for i := range s.tx.imported {
+		if o := &s.tx.imported[i]; writes || !opWrites(*o) {
+			if add(o.Home, *o); home < 0 && opWrites(*o) {
+				home = int(o.Home)
+			}
+		}
+	}
 	var ops []space.Op
 	placed := s.tx.sendsPlaces()
 	for _, x := range s.tx.order {
-		p := s.g.partitionOf(x.key.space, x.entry.Key)
+		p := x.partition
 		ops = x.appendWrite(x.appendCheck(ops[:0], writes), writes)
 		x.setPlace(ops, placed)
 		for _, op := range ops {
@@ -74,7 +81,7 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 
 // check returns the operation that fails if the search has new matches.
 func (q *txQuery) check() space.Op {
-	return space.Op{Code: space.OpCheckMatch, Space: q.space, Template: q.template, Predicate: q.condition, Match: q.seq}
+	return space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Match: q.seq}
 }
 
 // acks reports whether the transaction acknowledges a claim on the entry.

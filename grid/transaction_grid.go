@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -43,22 +44,33 @@ func (s *gridSource) keptLease(*txEntry) time.Duration { return Forever }
 
 func (s *gridSource) definition(name string) (*space.Definition, error) {
 	s.g.keepCurrent()
+	if def, ok := s.g.unguarded.State().Space(name); ok && access.From(s.tx.ctx) == nil {
+		return def, nil // without the copy that Describe makes
+	}
 	def, err := s.g.Describe(s.tx.ctx, name)
 	return &def, err
 }
 
-func (s *gridSource) checkKey(_ *space.Definition, key []byte) error {
+func (s *gridSource) locate(def *space.Definition, key []byte) (space.PartitionID, error) {
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
+		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
 	}
-	return nil
+	return s.g.partitionOf(def.ID, key), nil
+}
+
+// limits returns how many keys and bytes the transaction may have.
+func (s *gridSource) limits() (maxKeys, maxBytes int) {
+	switch {
+	case s.port != nil:
+		return hosting.MaxPortTxnKeys, hosting.MaxPortTxnBytes
+	case s.tx.handler != nil:
+		return space.MaxOps + 1, space.MaxCommandBytes // as on a replica, and the deduplication record
+	}
+	return MaxTransactionKeys, MaxTransactionBytes
 }
 
 func (s *gridSource) checkLimits() error {
-	maxKeys, maxBytes := MaxTransactionKeys, MaxTransactionBytes
-	if s.port != nil {
-		maxKeys, maxBytes = hosting.MaxPortTxnKeys, hosting.MaxPortTxnBytes
-	}
+	maxKeys, maxBytes := s.limits()
 	if len(s.tx.order) > maxKeys {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction on more than %d keys", maxKeys), Hint: "split it"}
 	}
@@ -66,6 +78,14 @@ func (s *gridSource) checkLimits() error {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("a transaction of more than %d bytes", maxBytes), Hint: "split it"}
 	}
 	return nil
+}
+
+// searchLimit returns how many matches a search asks for.
+func (s *gridSource) searchLimit(id space.ID, one bool) int {
+	if s.tx.handler != nil {
+		return s.tx.wanted(id, one, space.MaxOps+1)
+	}
+	return s.tx.wanted(id, one, MaxTransactionKeys)
 }
 
 func (s *gridSource) fetch(x *txEntry, versioned bool) error {
@@ -97,7 +117,7 @@ func (s *gridSource) fetchRemote(x *txEntry, versioned bool) error {
 
 func (s *gridSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
 	s.warnOfMemoryOnly(def)
-	stored, queries, err := s.searchLeaders(def, q, s.tx.wanted(def.ID, one, MaxTransactionKeys))
+	stored, queries, err := s.searchLeaders(def, q, s.searchLimit(def.ID, one))
 	if err != nil {
 		return nil, s.tx.failed(err)
 	}
@@ -116,6 +136,8 @@ func (s *gridSource) searchLeaders(def *space.Definition, q txQuery, limit int) 
 	groups := s.g.router.Groups()
 	if p, ok := s.g.handle.Routed(def, q.template, q.condition); ok {
 		groups = [][]space.PartitionID{{p}}
+	} else if s.tx.searchesHomeOnly(def) {
+		groups = [][]space.PartitionID{{s.tx.handler.call.Partition}}
 	}
 	type part struct {
 		entries []space.Entry

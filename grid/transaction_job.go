@@ -203,7 +203,7 @@ func (tx *Tx) fetchJob(jobs jobSource, x *txEntry) error {
 	return nil
 }
 
-func (s *partitionSource) jobs() (jobSource, error) {
+func (s *groupSource) jobs() (jobSource, error) {
 	switch {
 	case s.member == nil:
 		return nil, errNoJobs
@@ -216,10 +216,10 @@ func (s *partitionSource) jobs() (jobSource, error) {
 	return s, nil
 }
 
-func (s *partitionSource) wall() time.Time { return s.member.Wall() }
+func (s *groupSource) wall() time.Time { return s.member.Wall() }
 
-func (s *partitionSource) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
-	found, s.tx.broken = s.view.FindJob(x.key.space, x.entry.Key)
+func (s *groupSource) findHidden(x *txEntry) (found rpc.FoundJob, err error) {
+	found, s.tx.broken = s.view.FindJob(x.partition, x.key.space, x.entry.Key)
 	return found, s.tx.broken
 }
 

@@ -16,18 +16,24 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 )
 
-// A handler's transaction is local: it reads one partition's memory, usually on the leader, and the member
-// commits it.
+// A handler's transaction is local: it reads the memory of a group's replica, usually on the leader, and the member
+// commits it with one command. The home is the partition of the request's key.
 
-// leaderView is the partition as a local transaction sees it. The views of a cluster.Node implement
-// it.
+// leaderView is the group as a local transaction sees it. The views of a cluster.Node implement it.
 type leaderView interface {
 	cluster.View
-	// Now returns the time on the partition's clock.
-	Now() space.Time
+	// Reach reports whether a partition is in the group. After another one than the home was reached, the run's
+	// operations must have their partitions in Home.
+	Reach(in space.PartitionID) bool
+	// Queued reports whether other calls wait for this run.
+	Queued() bool
+	// GetIn is Get for any partition. The code is CodeUnprepared if that is not in the group.
+	GetIn(in space.PartitionID, id space.ID, key []byte) (space.Entry, space.Code)
+	// Now returns the time on a partition's clock.
+	Now(in space.PartitionID) space.Time
 	// Search returns at most limit matches. If it returns fewer, they are all the matches as of change
 	// seq.
-	Search(id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
+	Search(in space.PartitionID, id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
 	// Room returns an empty slice to which the operations of the run may be appended.
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
@@ -35,8 +41,8 @@ type leaderView interface {
 
 	Level() space.Level
 	// Elements returns the structure under a key as it is now, or nil.
-	Elements(id space.ID, key []byte) *structure.Structure
-	FindJob(id space.ID, key []byte) (rpc.FoundJob, error)
+	Elements(in space.PartitionID, id space.ID, key []byte) *structure.Structure
+	FindJob(in space.PartitionID, id space.ID, key []byte) (rpc.FoundJob, error)
 	Bus() *pubsub.Bus
 	PublishOnCommit(messages []*pubsub.Message) space.Op
 }
@@ -49,8 +55,8 @@ type localTxBuffer struct {
 
 var localTxBuffers = sync.Pool{New: func() any { return new(localTxBuffer) }}
 
-// partitionSource is the source of a local transaction.
-type partitionSource struct {
+// groupSource is the source of a local transaction.
+type groupSource struct {
 	tx     Tx
 	run    handlerRun
 	view   leaderView
@@ -58,8 +64,8 @@ type partitionSource struct {
 	ops    []space.Op // the command that commit has built
 }
 
-func newPartitionSource(ctx context.Context, call *cluster.Invocation, v leaderView, member *Grid) *partitionSource {
-	s := &partitionSource{view: v, member: member}
+func newGroupSource(ctx context.Context, call *cluster.Invocation, v leaderView, member *Grid) *groupSource {
+	s := &groupSource{view: v, member: member}
 	s.tx = Tx{ctx: ctx, source: s}
 	s.run.attach(&s.tx, call)
 	return s
@@ -81,13 +87,13 @@ func (r *localTxBuffer) release(tx *Tx) {
 	localTxBuffers.Put(r)
 }
 
-func (s *partitionSource) asGrid() *gridSource { return nil }
+func (s *groupSource) asGrid() *gridSource { return nil }
 
-func (s *partitionSource) forPort() bool { return s.member == nil }
+func (s *groupSource) forPort() bool { return s.member == nil }
 
-func (s *partitionSource) level() space.Level { return s.view.Level() }
+func (s *groupSource) level() space.Level { return s.view.Level() }
 
-func (s *partitionSource) definition(name string) (*space.Definition, error) {
+func (s *groupSource) definition(name string) (*space.Definition, error) {
 	return definitionIn(s.view, name)
 }
 
@@ -98,12 +104,25 @@ func definitionIn(v cluster.View, name string) (*space.Definition, error) {
 	return nil, noSpace(name)
 }
 
-func (s *partitionSource) checkKey(def *space.Definition, key []byte) error {
-	return s.run.checkPartition(def, key, s.view.Partitions())
+// confined reports whether the run may use only its home: a port's, a part of a scatter, and any below LevelMethods.
+func (s *groupSource) confined() bool {
+	return s.forPort() || s.run.scope.Scatter || s.level() < space.LevelMethods
+}
+
+func (s *groupSource) locate(def *space.Definition, key []byte) (space.PartitionID, error) {
+	p := def.PartitionOf(key, s.view.Partitions())
+	switch {
+	case p == s.run.call.Partition:
+	case s.confined():
+		return p, s.run.foreignKey(def, key)
+	case !s.view.Reach(p):
+		s.tx.broken = rpc.ErrOtherGroup
+	}
+	return p, s.tx.broken
 }
 
 // checkLimits applies the limits of one command.
-func (s *partitionSource) checkLimits() error {
+func (s *groupSource) checkLimits() error {
 	if len(s.tx.order) <= space.MaxOps && s.tx.bytes <= space.MaxCommandBytes {
 		return nil
 	}
@@ -113,19 +132,25 @@ func (s *partitionSource) checkLimits() error {
 	return s.tx.broken
 }
 
-func (s *partitionSource) keptLease(x *txEntry) time.Duration {
+func (s *groupSource) keptLease(x *txEntry) time.Duration {
 	if x.entry.Deadline == space.Never {
 		return Forever
 	}
 	// Apply ignores this lease, but later calls in the same batch see it.
-	return max(x.entry.Deadline.Sub(s.view.Now()), 1)
+	return max(x.entry.Deadline.Sub(s.view.Now(x.partition)), 1)
 }
 
-func (s *partitionSource) fetch(x *txEntry, _ bool) error { return s.tx.fetchFrom(s.view, x) }
+func (s *groupSource) fetch(x *txEntry, _ bool) error {
+	e, code := s.view.GetIn(x.partition, x.key.space, x.entry.Key)
+	return s.tx.fetched(x, &e, code)
+}
 
-// fetchFrom reads an entry from the view of a partition.
-func (tx *Tx) fetchFrom(v cluster.View, x *txEntry) error {
-	e, code := v.Get(x.key.space, x.entry.Key)
+// fetched records the result of a read from the memory of a partition.
+func (tx *Tx) fetched(x *txEntry, e *space.Entry, code space.Code) error {
+	if code == space.CodeUnprepared {
+		tx.broken = rpc.ErrOtherGroup
+		return tx.broken
+	}
 	if code == space.CodeArchived {
 		tx.broken = fmt.Errorf("%w: an entry does not come back from the archive", ErrUnavailable)
 		return tx.broken
@@ -134,56 +159,105 @@ func (tx *Tx) fetchFrom(v cluster.View, x *txEntry) error {
 		tx.broken = code.Err() // a reader's space cannot tell whether there is a row
 		return tx.broken
 	}
-	x.found(&e, code == space.OK)
+	x.found(e, code == space.OK)
 	return nil
 }
 
-// search searches the partition. In a space with a routing field it refuses a filter whose matches may lie elsewhere.
-func (s *partitionSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+func (s *groupSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
 	s.tx.noteMemoryOnly(def)
-	q.partition = s.run.call.Partition
-	p, routed := handle.RoutedAmong(s.view.Partitions(), def, q.template, q.condition)
-	if (def.Routing != "" || def.Together) && (!routed || p != q.partition) && !s.run.scope.Scatter {
-		return nil, s.tx.failed(s.run.foreignSearch(def))
-	}
-	s.warnOfPartialSearch(def)
-	stored, seq, err := s.view.Search(def.ID, q.template, q.condition, s.tx.wanted(def.ID, one, space.MaxOps))
+	partitions, err := s.searched(def, &q, one)
 	if err != nil {
-		if _, refused := errors.AsType[*space.Error](err); !refused {
-			s.tx.broken = err
-		}
 		return nil, s.tx.failed(err)
 	}
-	q.seq = seq
-	return s.tx.matches(q, stored, []txQuery{q}, one)
+	var stored []space.Entry
+	queries, limit := make([]txQuery, 0, len(partitions)), s.tx.wanted(def.ID, one, space.MaxOps)
+	for _, q.partition = range partitions {
+		var found []space.Entry
+		if found, q.seq, err = s.view.Search(q.partition, def.ID, q.template, q.condition, limit-len(stored)); err != nil {
+			if _, refused := errors.AsType[*space.Error](err); !refused {
+				s.tx.broken = err
+			}
+			return nil, s.tx.failed(err)
+		}
+		if stored, queries = append(stored, found...), append(queries, q); len(stored) >= limit {
+			break
+		}
+	}
+	return s.tx.matches(q, stored, queries, one)
+}
+
+// searched returns the partitions that a search visits, in order. One match is looked for in the home first, which may
+// keep the call in one partition. A confined run cannot search by a routing field that selects another partition.
+func (s *groupSource) searched(def *space.Definition, q *txQuery, one bool) ([]space.PartitionID, error) {
+	home, count := s.run.call.Partition, s.view.Partitions()
+	p, routed := handle.RoutedAmong(count, def, q.template, q.condition)
+	switch confined := s.confined(); {
+	case confined && (def.Routing != "" || def.Together) && (!routed || p != home) && !s.run.scope.Scatter:
+		return nil, s.run.foreignSearch(def)
+	case confined:
+		s.warnOfPartialSearch(def)
+		return []space.PartitionID{home}, nil
+	case routed:
+		return []space.PartitionID{p}, nil
+	case s.tx.searchesHomeOnly(def):
+		return []space.PartitionID{home}, nil
+	}
+	all := make([]space.PartitionID, count)
+	for i := range all {
+		if all[i] = space.PartitionID(i); one {
+			all[i] = space.PartitionID((i + int(home)) % count)
+		}
+	}
+	return all, nil
 }
 
 // commit builds the command in s.ops, for the member to propose. If the run is discarded, it returns the reason, and the
 // command only checks the reads.
-func (s *partitionSource) commit(writes bool) error {
+func (s *groupSource) commit(writes bool) error {
 	s.ops = s.command(writes && s.tx.broken == nil)
 	return s.tx.broken
 }
 
 // command returns the operations that commit a local transaction; without writes they only
-// check what it has read. All checks come first, because Apply reports the first operation that
-// fails: a write that is refused must not hide that the handler has to run again.
-func (s *partitionSource) command(writes bool) []space.Op {
-	ops := slices.Grow(s.view.Room(), len(s.tx.queries)+2*len(s.tx.order)+1)
-	for _, x := range s.tx.order {
-		ops = x.appendCheck(ops, writes)
-	}
-	for i := range s.tx.queries {
-		ops = append(ops, s.tx.queries[i].check())
-	}
-	placed := s.tx.sendsPlaces()
-	for _, x := range s.tx.order {
-		first := len(ops)
-		ops = x.appendWrite(ops, writes)
-		x.setPlace(ops[first:], placed)
-	}
+// check what it has read.
+func (s *groupSource) command(writes bool) []space.Op {
+	ops := s.tx.appendOps(s.view.Room(), writes)
 	if writes {
 		return s.appendMessages(ops)
 	}
 	return ops
+}
+
+// appendOps appends the checks of a transaction and, if writes is set, its writes, with their partitions in Home. All
+// checks come first, because Apply reports the first operation that fails: a write that is refused must not hide that the
+// handler has to run again.
+func (tx *Tx) appendOps(ops []space.Op, writes bool) []space.Op {
+	ops = slices.Grow(ops, len(tx.queries)+len(tx.imported)+2*len(tx.order)+1)
+	for _, x := range tx.order {
+		first := len(ops)
+		ops = x.appendCheck(ops, writes)
+		setPartition(ops[first:], x.partition)
+	}
+	for i := range tx.queries {
+		ops = append(ops, tx.queries[i].check())
+	}
+	for i := range tx.imported { // their checks come first too
+		if writes || !opWrites(tx.imported[i]) {
+			ops = append(ops, tx.imported[i])
+		}
+	}
+	placed := tx.sendsPlaces()
+	for _, x := range tx.order {
+		first := len(ops)
+		ops = x.appendWrite(ops, writes)
+		x.setPlace(ops[first:], placed)
+		setPartition(ops[first:], x.partition)
+	}
+	return ops
+}
+
+func setPartition(ops []space.Op, p space.PartitionID) {
+	for i := range ops {
+		ops[i].Home = p
+	}
 }

@@ -62,7 +62,7 @@ func (s *gridSource) mustAuthorize(to pubsub.Topic) bool {
 		!slices.ContainsFunc(s.tx.messages.list, func(m *pubsub.Message) bool { return m.To == to })
 }
 
-func (s *partitionSource) checkMessage(m *pubsub.Message) error {
+func (s *groupSource) checkMessage(m *pubsub.Message) error {
 	if s.run.scope.Scatter {
 		return errScatterPublishes
 	}
@@ -71,7 +71,7 @@ func (s *partitionSource) checkMessage(m *pubsub.Message) error {
 
 // appendMessages hands a handler's messages to the member, and appends the operation by which that
 // recognizes their commit.
-func (s *partitionSource) appendMessages(ops []space.Op) []space.Op {
+func (s *groupSource) appendMessages(ops []space.Op) []space.Op {
 	if len(s.tx.messages.list) == 0 {
 		return ops
 	}

@@ -10,14 +10,9 @@ import (
 // only the transaction has written. The commit validates that they are unchanged and that there are
 // no new matches.
 //
-// Query searches all partitions, which all become participants in the transaction. A template that
-// fixes the space's routing field limits it to one partition. A result with more entries than a
-// transaction may touch is ErrTooLarge.
-//
-// In a handler, Query searches only the request's partition. If the space has a routing field, the
-// filter must fix it to a value in that partition; otherwise the error is ErrCrossPartition. If it
-// has none, matches in other partitions are missed, and the member logs a warning unless
-// [Tx.AllowPartialQuery] was called.
+// Query searches all partitions, which all take part in the commit. A template that fixes the space's
+// routing field limits it to one partition, which is much cheaper. A result with more entries than a
+// transaction may touch is ErrTooLarge. A part of a scatter searches only its own partition.
 //
 // In a space whose rows are loaded on a miss, Query finds only the entries in memory: see
 // [Tx.AllowMemoryOnlyQuery].
@@ -60,7 +55,7 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	if err != nil {
 		return nil, err
 	}
-	return tx.source.search(def, txQuery{space: def.ID, template: tmpl, condition: condition}, one)
+	return tx.source.search(def, txQuery{def: def, space: def.ID, template: tmpl, condition: condition}, one)
 }
 
 // matches adds the stored matches of q to the read set, and merges them with the transaction's own writes. The commit
@@ -75,7 +70,7 @@ func (tx *Tx) matches(q txQuery, stored []space.Entry, queries []txQuery, one bo
 		e := &stored[i]
 		k := txnKey{q.space, string(e.Key)}
 		matched[k] = true
-		x, err := tx.note(k, e)
+		x, err := tx.note(q.def, k, e)
 		if err != nil {
 			return nil, err
 		}
@@ -118,8 +113,12 @@ func (tx *Tx) wanted(id space.ID, one bool, maxKeys int) int {
 }
 
 // note adds an entry that a search found to the read set.
-func (tx *Tx) note(k txnKey, e *space.Entry) (*txEntry, error) {
-	x, err := tx.entry(k)
+func (tx *Tx) note(def *space.Definition, k txnKey, e *space.Entry) (*txEntry, error) {
+	p, err := tx.source.locate(def, e.Key)
+	if err != nil {
+		return nil, err
+	}
+	x, err := tx.entry(k, p)
 	switch {
 	case err != nil:
 		return nil, err

@@ -44,12 +44,12 @@ func (s *snapshotSource) fetch(x *txEntry, _ bool) error {
 
 func (s *snapshotSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
 	s.warnOfMemoryOnly(def)
-	if def.Archives() {
-		// A transaction refuses to search entries that may be archived, and its retry must agree.
+	if def.Archives() || s.tx.searchesHomeOnly(def) {
+		// A transaction refuses to search entries that may be archived, and its retry must agree. So must a partial query.
 		return nil, s.retryOnLeaders()
 	}
 	s.searched = true
-	stored, err := s.snapshot.Search(s.tx.ctx, def, q.template, q.condition, s.tx.wanted(def.ID, one, MaxTransactionKeys))
+	stored, err := s.snapshot.Search(s.tx.ctx, def, q.template, q.condition, s.searchLimit(def.ID, one))
 	if err != nil {
 		return nil, s.tx.failed(s.retryIfLost(err))
 	}

@@ -11,10 +11,11 @@ import (
 // txSource is where a run of a transaction reads, and where it commits. A Tx buffers the read set and the writes, and
 // leaves everything that depends on the place of the run to its source.
 //
-//   - gridSource is a run of Transact, also for a handler across partitions. It reads and commits through the router.
+//   - gridSource is a run of Transact, also for a handler across groups. It reads and commits through the router.
 //   - snapshotSource extends that for the retry of a reader, which reads a snapshot of the grid.
 //   - stepSource extends it for a step of a port's pipeline, which reads from its parent and commits into it.
-//   - partitionSource is a handler's run on the memory of one partition. The member proposes its commit.
+//   - workerSource extends it for a method's run on a worker, whose member commits it.
+//   - groupSource is a handler's run on the memory of a group's replica. The member proposes its commit.
 //   - scatterSource is a part of a read-only scatter, on the snapshot of one partition.
 //
 // A source contains its Tx, so that a run allocates both at once.
@@ -36,7 +37,8 @@ type txRules interface {
 	definition(name string) (*space.Definition, error)
 	// level returns the level whose operations the source can commit.
 	level() space.Level
-	checkKey(def *space.Definition, key []byte) error
+	// locate returns the partition of a key, or why the transaction cannot use it.
+	locate(def *space.Definition, key []byte) (space.PartitionID, error)
 	// checkLimits checks the size of the transaction.
 	checkLimits() error
 	// forPort reports whether the transaction is a port's.
@@ -53,6 +55,6 @@ type txFeatures interface {
 	jobs() (jobSource, error)
 	// checkMessage returns an error if the run may not publish m.
 	checkMessage(m *pubsub.Message) error
-	// asGrid returns the gridSource that the source is or extends, and nil for a source of one partition.
+	// asGrid returns the gridSource that the source is or extends, and nil for a source that reads memory.
 	asGrid() *gridSource
 }

@@ -55,7 +55,7 @@ func (s *gridSource) runSteps(f func(tx *Tx) error) error {
 }
 
 func (s *stepSource) fetch(x *txEntry, _ bool) error {
-	from, err := s.parent.tx.entry(x.key)
+	from, err := s.parent.tx.entry(x.key, x.partition)
 	if err == nil && !from.looked && !from.written {
 		err = s.parent.tx.source.fetch(from, false)
 	}
@@ -103,7 +103,7 @@ func (s *stepSource) commit(writes bool) error {
 		if !x.written {
 			continue
 		}
-		to, err := s.parent.tx.entry(x.key)
+		to, err := s.parent.tx.entry(x.key, x.partition)
 		if err != nil {
 			return err
 		}

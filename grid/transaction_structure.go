@@ -158,9 +158,9 @@ func (s *gridSource) storedElements(x *txEntry) (txqueue.Elements, error) {
 
 // storedElements returns the structure as it is now. If it has changed since its entry was read, the commit fails and
 // the handler runs again.
-func (s *partitionSource) storedElements(x *txEntry) (txqueue.Elements, error) {
-	local := s.view.Elements(x.key.space, x.entry.Key)
-	e, _ := s.view.Get(x.key.space, x.entry.Key)
+func (s *groupSource) storedElements(x *txEntry) (txqueue.Elements, error) {
+	local := s.view.Elements(x.partition, x.key.space, x.entry.Key)
+	e, _ := s.view.GetIn(x.partition, x.key.space, x.entry.Key)
 	x.torn = local == nil || e.Version != x.version
 	return txqueue.Elements{Local: local}, nil
 }

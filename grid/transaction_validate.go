@@ -91,7 +91,7 @@ func (s *gridSource) readOnce() bool {
 			reads++
 		}
 	}
-	return reads <= 1 && len(s.tx.queries) == 0 && !s.readView
+	return reads <= 1 && len(s.tx.queries)+len(s.tx.imported) == 0 && !s.readView
 }
 
 // interruptedBy reports whether an error says that the run was cut short, and nothing about entries.

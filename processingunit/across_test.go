@@ -108,9 +108,6 @@ func TestOutcomesOfAHandlerAcrossPartitions(t *testing.T) {
 		c.Deploy(carts)
 		g, ctx := c.Dial(), t.Context()
 		r := cart{First: "a", Rest: []string{"b"}, Order: "c", Limit: 1}
-		if _, err := addOne.Call(ctx, g, r); err == nil {
-			t.Error("a plain method has left its partition")
-		}
 		for range 2 {
 			if n, err := checkout.CallOnce(ctx, g, "first", r); n != 1 || err != nil {
 				t.Errorf("with an id: %d, %v", n, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Deploy opens the unit's spaces, registers its handlers on the embedded member and starts its
@@ -19,9 +20,9 @@ func (u *Unit) Deploy(ctx context.Context, g *grid.Grid) error {
 	return u.deploy(ctx, g, true)
 }
 
-// DeployWorkers is Deploy without the methods, for a process that holds no data: g may come from
-// grid.Dial. The process then attaches to a member in the background, and gets calls of the unit's
-// services and routes from it.
+// DeployWorkers is Deploy for a process that holds no data: g may come from grid.Dial. The process then
+// attaches to a member in the background, and gets calls of the unit's services and routes from it. It
+// runs methods only with Config.MethodsOnWorkers.
 func (u *Unit) DeployWorkers(ctx context.Context, g *grid.Grid) error { return u.deploy(ctx, g, false) }
 
 func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
@@ -47,6 +48,8 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	defer u.mu.Unlock()
 	if err == nil && handles {
 		err = u.register(g)
+	} else if err == nil && g.Node() == nil {
+		err = u.offerMethods(g)
 	}
 	if err == nil {
 		if u.mu.hosted, err = u.host(g, handles, unhealthy); err != nil && handles {
@@ -100,6 +103,19 @@ func (u *Unit) register(g *grid.Grid) error {
 			return err
 		}
 		done = append(done, name)
+	}
+	return nil
+}
+
+// offerMethods registers the handlers that a worker may run for its member.
+func (u *Unit) offerMethods(g *grid.Grid) error {
+	for name, h := range u.handlers {
+		if b, ok := h.(hosting.Bounded); !ok || b.Bounds().Workers == nil {
+			continue
+		}
+		if err := g.Handle(u.name, name, h); err != nil {
+			return err
+		}
 	}
 	return nil
 }

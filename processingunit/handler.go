@@ -30,7 +30,7 @@ type typedHandler[Request, Response any] struct {
 	unit    *Unit
 	timeout time.Duration
 	serve   func(context.Context, *grid.Txn, Request) (Response, error)
-	across  bool // it may use any partition
+	across  bool // it was added with HandleAcross
 }
 
 // Bounds implements hosting.Bounded.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -163,70 +162,6 @@ func TestWritesBesideANamedHandlerAreWarnedOf(t *testing.T) {
 		right := must(processingunit.Call[counter](ctx, g, "shop", "read", leftKey, 0))
 		if right.N != 3 || log.count("outside of its transaction") != 1 || log.count("handler=write", "RefuseOutsideWrites") != 1 {
 			t.Errorf("%d writes, and the log:\n%s", right.N, &log.text)
-		}
-	}, log.option())
-}
-
-// The error for another partition says which key or space it is about, and what to do.
-func TestAnotherPartitionIsNamed(t *testing.T) {
-	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
-		g, u := c.Member(0), processingunit.New("shop")
-		counters, places := processingunit.Space[counter](u, "counters"), processingunit.Space[place](u, "places")
-		far := keyElsewhere(g, leftKey)
-		add.Handle(u, func(_ context.Context, tx *grid.Tx, _ counter) (int, error) {
-			says := func(err error, words ...string) {
-				for _, word := range append(words, leftKey, "Transact") {
-					if !errors.Is(err, grid.ErrCrossPartition) || !strings.Contains(err.Error(), word) || strings.Contains(err.Error(), "batch") {
-						t.Errorf("want %s in: %v", word, err)
-					}
-				}
-			}
-			in := counters.In(tx)
-			for _, err := range []error{errorOf(in.Read(far)), in.Write(counter{Name: far}), errorOf(in.Change(far, grid.Add("n", 1))), errorOf(in.Delete(far))} {
-				says(err, far, `"counters"`, "{tag}")
-			}
-			says(errorOf(places.In(tx).Query(nil)), `"places"`, `"show"`)
-			says(errorOf(places.In(tx).First(grid.Template{"show": far})), `"places"`, `"show"`)
-			return 0, nil
-		})
-		c.Deploy(func() *processingunit.Unit { return u })
-		must(add.Call(t.Context(), g, counter{Name: leftKey}))
-	})
-}
-
-// A search that sees only the handler's partition is warned of once for each handler and space,
-// unless the filter is routed or the handler says that this is meant.
-func TestASearchOfOnePartitionIsWarnedOf(t *testing.T) {
-	var log warningLog
-	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
-		ctx, g, u := t.Context(), c.Member(0), processingunit.New("shop")
-		counters, others := processingunit.Space[counter](u, "counters"), processingunit.Space[counter](u, "others")
-		places := processingunit.Space[place](u, "places")
-		searches := map[string]func(tx *grid.Tx) ([]counter, error){
-			"query": func(tx *grid.Tx) ([]counter, error) {
-				must(others.In(tx).Query(nil))
-				return counters.In(tx).Query(nil)
-			},
-			"first": func(tx *grid.Tx) ([]counter, error) { return []counter{must(counters.In(tx).First(nil))}, nil },
-			"meant": func(tx *grid.Tx) ([]counter, error) {
-				must(places.In(tx).Query(grid.Template{"show": "t"}))
-				tx.AllowPartialQuery("counters")
-				return counters.In(tx).Query(grid.Where("n = ?", auditTotal))
-			},
-		}
-		for name, search := range searches {
-			processingunit.Handle(u, name, func(_ context.Context, tx *grid.Txn, _ int) ([]counter, error) { return search(tx.Tx) })
-		}
-		c.Deploy(func() *processingunit.Unit { return u })
-		openAudited(t, g)
-		for name, want := range map[string][2]int{"query": {2, 2}, "first": {1, 1}, "meant": {1, 0}} {
-			var found []counter
-			for range 3 {
-				found = must(processingunit.Call[[]counter](ctx, g, "shop", name, leftKey, 0))
-			}
-			if got := [2]int{len(found), log.count(fmt.Sprint("handler=", name), "AllowPartialQuery", "space=")}; got != want {
-				t.Errorf("%s: entries and warnings are %v, want %v:\n%s", name, got, want, &log.text)
-			}
 		}
 	}, log.option())
 }

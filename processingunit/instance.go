@@ -123,6 +123,7 @@ func (u *Unit) host(g *grid.Grid, handles bool, unhealthy error) (*dispatch.Host
 		Unit: u.name, Version: c.Version, Runs: cmp.Or(c.Runs, defaultRuns), Waiting: cmp.Or(c.Waiting, defaultWaiting),
 		Timeout: cmp.Or(c.Timeout, defaultTimeout), Grace: c.Grace, JobSpaces: parts.jobSpaces,
 		Streams:   cmp.Or(c.Streams, defaultStreams),
+		Methods:   u.methods,
 		Services:  map[string]dispatch.Service{},
 		Views:     func() (time.Duration, error) { return u.oldestView(views) },
 		Totals:    func() dispatch.Totals { return host.Totals(u.name) },

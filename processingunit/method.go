@@ -9,13 +9,14 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Method names a handler and the types of its request and response. Declare it once, in a package
 // that the unit and its callers share.
 //
-// Request must be a struct. Its field with the tag option routing, or else the one with key,
-// selects the partition in which the request runs:
+// Request must be a struct. Its field with the tag option routing, or else the one with key, is the
+// routing key. Calls with the same one queue together and share their commits, so choose what most of them contend for:
 //
 //	type Hold struct {
 //		Show  string `grid:"show,routing"`
@@ -31,7 +32,20 @@ type Method[Request, Response any] struct {
 // inHandler marks the context of a method's handler.
 type inHandler struct{}
 
-// Handle adds the method's handler to its unit. serve runs as one transaction and may be run
+// methodHandler is the handler of a Method, which workers may run.
+type methodHandler[Request, Response any] struct {
+	typedHandler[Request, Response]
+}
+
+// Bounds implements hosting.Bounded.
+func (h methodHandler[Request, Response]) Bounds() hosting.Bounds {
+	b := h.typedHandler.Bounds()
+	b.Workers = h.unit.methods
+	return b
+}
+
+// Handle adds the method's handler to its unit. serve runs as one serializable transaction, which may
+// read, write and search any space, and takes effect exactly once. It may be run
 // several times, so it must have no side effects except through tx. Any error rejects the request
 // without effect. A transient error of the grid, such as grid.ErrLoading, reaches the caller as
 // grid.ErrUnavailable, and any other as a *grid.HandlerError. Handle panics if u's name is not m.Unit, or
@@ -40,11 +54,8 @@ func (m Method[Request, Response]) Handle(u *Unit, serve func(ctx context.Contex
 	m.handle(u, serve, false)
 }
 
-// HandleAcross is Handle for a handler whose transaction may use any partitions, within the limits of
-// grid.Grid.Transact. It still runs on a member that holds its routing key, takes effect exactly once,
-// and works with CallOnce. Route it by its most contended key: the callers of that key then share their
-// commits. Each call costs a deduplication record, and a two-phase commit if it spans raft groups. Its
-// queries search all partitions.
+// HandleAcross is another name for Handle. The two differ only in that its handler ignores
+// grid.Tx.AllowPartialQuery, and reaches all partitions also in a grid below level 18.
 func (m Method[Request, Response]) HandleAcross(u *Unit, serve func(ctx context.Context, tx *grid.Tx, request Request) (Response, error)) {
 	m.handle(u, serve, true)
 }
@@ -66,7 +77,7 @@ func (m Method[Request, Response]) handle(u *Unit, serve func(context.Context, *
 		return serve(context.WithValue(ctx, inHandler{}, true), tx.Tx, r)
 	}, across}
 	u.add("handler", m.Name, func() {
-		u.handlers[m.Name] = h
+		u.handlers[m.Name] = methodHandler[Request, Response]{h}
 		u.signatures = append(u.signatures, methodSignature[Request, Response](u, m.Name))
 	})
 }

@@ -349,9 +349,7 @@ func TestATransactionIsTheSameInAHandler(t *testing.T) {
 		c.Deploy(func() *processingunit.Unit {
 			u := processingunit.New("shop")
 			book.Handle(u, func(ctx context.Context, tx *grid.Tx, r place) (place, error) {
-				_, err := places.In(tx).Query(nil)
-				is(err, grid.ErrCrossPartition)
-				_, err = book.Call(ctx, g, r)
+				_, err := book.Call(ctx, g, r)
 				is(err, grid.ErrInvalid)
 				return r, script(tx, r.Show)
 			})

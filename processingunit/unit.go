@@ -68,6 +68,11 @@ type Config struct {
 	// nearest one. The handler is not run. By default such a field is ignored, so that callers may be updated before
 	// the unit.
 	RefuseUnknownFields bool
+	// MethodsOnWorkers lets workers run the unit's [Method] handlers, so that more workers carry more calls. Such a
+	// handler must not rely on running in a member's process. A member still commits each call, exactly once, and runs it
+	// itself if the call is for a hot key, takes less than about 50 microseconds, or needs a right that the worker lacks.
+	// Set it on members and workers alike. It needs a grid at level 18.
+	MethodsOnWorkers bool
 	// Version is the application's own version. It is shown in the list of instances.
 	Version string
 }
@@ -88,6 +93,8 @@ type Unit struct {
 	name   string
 	config Config
 	slots  *hosting.Slots
+	// methods is nil unless Config.MethodsOnWorkers is set.
+	methods *dispatch.Methods
 	// checking is set while the readiness checks run.
 	checking atomic.Bool
 	// endedViews are those that wait to be opened again.
@@ -131,6 +138,9 @@ func NewWith(name string, c Config) *Unit {
 	u := &Unit{
 		name: name, config: c, slots: hosting.NewSlots(cmp.Or(c.Runs, defaultRuns), cmp.Or(c.Waiting, defaultWaiting)),
 		handlers: map[string]grid.Handler{}, spaces: map[any]string{},
+	}
+	if c.MethodsOnWorkers {
+		u.methods = dispatch.NewMethods(name)
 	}
 	u.mu.added = map[part]bool{}
 	return u

@@ -147,14 +147,6 @@ func TestMistakesAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	u := boxOffice()
-	processingunit.Handle(u, "astray", func(_ context.Context, tx *grid.Txn, r sell) (sold, error) {
-		for i := range 100 { // some key lies in another partition
-			if err := grid.WriteIn(tx, "seats", seat{ID: fmt.Sprint(r.Seat, i)}); err != nil {
-				return sold{}, err
-			}
-		}
-		return sold{}, nil
-	})
 	processingunit.Handle(u, "nowhere", func(_ context.Context, tx *grid.Txn, r sell) (sold, error) {
 		return sold{}, grid.WriteIn(tx, "absent", seat{ID: r.Seat})
 	})
@@ -162,7 +154,7 @@ func TestMistakesAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for handler, want := range map[string]string{
-		"sell": grid.ErrNotFound.Error(), "astray": "lies in another partition",
+		"sell": grid.ErrNotFound.Error(),
 	} {
 		_, err := processingunit.Call[sold](ctx, g, "tickets", handler, "x", sell{Seat: "x"})
 		if refusal, ok := errors.AsType[*grid.HandlerError](err); !ok || !strings.Contains(refusal.Message, want) {

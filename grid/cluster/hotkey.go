@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
@@ -29,15 +30,27 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 
 // invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
 func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
-	if invoker := h.n.across(call); invoker != nil {
-		return invokeAcross(withTrace(ctx, call), invoker.InvokeAcross, l.Now(call.Partition), p, call)
+	if !h.n.inTransact(p, call) {
+		if reply, err := h.hotKeys.Invoke(ctx, &l.hotKeys, p, call); !errors.Is(err, rpc.ErrOtherGroup) {
+			return reply, err
+		}
 	}
-	return h.hotKeys.Invoke(ctx, &l.hotKeys, p, call)
+	return h.invokeInTransact(ctx, l, p, call)
 }
 
 // enqueueCall queues a handler call without blocking. See [hotkey.Scheduler.Enqueue].
 func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
-	return h.n.across(call) == nil && h.hotKeys.Enqueue(ctx, &l.hotKeys, call, answer)
+	p := h.FSM.Partition(call.Partition)
+	return p != nil && !h.n.inTransact(p, call) && h.hotKeys.Enqueue(ctx, &l.hotKeys, call, func(out Outcome) {
+		if out.Err == nil || !errors.Is(out.Err, rpc.ErrOtherGroup) {
+			answer(out)
+			return
+		}
+		go func() {
+			reply, err := h.invokeInTransact(ctx, l, p, call)
+			answer(Outcome{Reply: reply, Err: err})
+		}()
+	})
 }
 
 // hotKeyLeader implements [hotkey.Leader] for one term of a replica. It is a field of the leadership,
@@ -52,7 +65,11 @@ func (x *hotKeyLeader) Serving() bool { return x.h.serving() == x.l }
 func (x *hotKeyLeader) NotLeader() error { return x.h.NotLeader() }
 
 func (x *hotKeyLeader) Partition(id space.PartitionID) hotkey.Partition {
-	if p := x.h.FSM.Partition(id); p != nil {
+	return x.h.partitionForCalls(id)
+}
+
+func (h *groupReplica) partitionForCalls(id space.PartitionID) hotkey.Partition {
+	if p := h.FSM.Partition(id); p != nil {
 		return p
 	}
 	return nil // a nil pointer would make a non-nil interface
@@ -63,7 +80,18 @@ func (x *hotKeyLeader) Clock(id space.PartitionID, now time.Time) space.Time { r
 func (x *hotKeyLeader) Admit(ctx context.Context, sub Submission, scratch []space.Op, until time.Time) ([]space.Op, error) {
 	c := space.Command{Ops: scratch}
 	err := x.h.accept(ctx, x.l, &sub, &c, until)
-	return c.Ops, err
+	if errors.Is(err, errPartElsewhere) {
+		err = rpc.ErrOtherGroup
+	}
+	if err != nil {
+		return scratch, err
+	}
+	for id, part := range group.PartsOf(sub.Partition, &c) {
+		for i := range part.Ops {
+			part.Ops[i].Home = id
+		}
+	}
+	return c.Ops, nil
 }
 
 func (x *hotKeyLeader) Submit(ctx context.Context, subs []Submission) []Outcome {
@@ -83,17 +111,17 @@ func (x *hotKeyLeader) Tick(ctx context.Context, id space.PartitionID) error {
 	return x.l.Tick(ctx, id)
 }
 
-func (x *hotKeyLeader) Validate(ctx context.Context, p hotkey.Partition, set hotkey.ReadSet) (hotkey.ReadSet, error) {
-	err := x.inspect(ctx, p, func() { set.Validate(p) })
-	return set, err
-}
-
-func (x *hotKeyLeader) ValidateAll(ctx context.Context, p hotkey.Partition, sets []hotkey.ReadSet) error {
-	return x.inspect(ctx, p, func() {
+func (x *hotKeyLeader) Validate(ctx context.Context, sets []hotkey.ReadSet) error {
+	here := true
+	err := x.h.Inspect(ctx, func() {
 		for i := range sets {
-			sets[i].Validate(p)
+			here = here && sets[i].Validate(x)
 		}
 	})
+	if err == nil && !here {
+		return x.h.NotLeader()
+	}
+	return err
 }
 
 func (x *hotKeyLeader) FindJob(ctx context.Context, p hotkey.Partition, id space.ID, key []byte) (rpc.FoundJob, error) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
@@ -24,14 +25,33 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 	if _, _, led := h.Raft.Leader(); p == nil || !led {
 		return nil, rpc.ErrLeaderOnly
 	}
-	clock := func(ctx context.Context) (space.Time, error) { return n.router.Clock(ctx, call.Partition) }
-	if !handlers.Across(call) {
-		submit := func(ctx context.Context, sub Submission) Outcome { return router.SubmitFor(ctx, n.router, g, sub) }
-		return h.hotKeys.InvokeOnFollower(ctx, hotkey.Follower{Partition: p, Clock: clock, CatchUp: h.Raft.CatchUp, Submit: submit}, call)
-	}
-	now, err := clock(ctx)
+	now, err := n.router.Clock(ctx, call.Partition)
 	if err != nil {
 		return nil, rpc.ErrLeaderOnly
 	}
-	return invokeAcross(withTrace(ctx, call), handlers.TryAcross, now, p, call)
+	if n.inTransact(p, call) {
+		return invokeAcross(withTrace(ctx, call), handlers.TryAcross, now, p, call)
+	}
+	return h.hotKeys.InvokeOnFollower(ctx, hotKeyFollower{h}, call)
+}
+
+// hotKeyFollower implements [hotkey.Follower].
+type hotKeyFollower struct{ h *groupReplica }
+
+func (f hotKeyFollower) Partition(id space.PartitionID) hotkey.Partition {
+	return f.h.partitionForCalls(id)
+}
+
+// Clock returns 0 for a clock that the router does not know. No entry has expired then, and the leader decides.
+func (f hotKeyFollower) Clock(id space.PartitionID, _ time.Time) space.Time {
+	if now, known := router.EstimateClock(f.h.n.router, id); known {
+		return now
+	}
+	return 0
+}
+
+func (f hotKeyFollower) CatchUp(ctx context.Context) bool { return f.h.Raft.CatchUp(ctx) }
+
+func (f hotKeyFollower) Submit(ctx context.Context, sub Submission) Outcome {
+	return router.SubmitFor(ctx, f.h.n.router, f.h.ID, sub)
 }

@@ -161,6 +161,8 @@ func checkLevel(s *State, p *group.Hosted, ops []space.Op) error {
 	case first.Code == space.OpPrepare && p.Level() < space.LevelSnapshots &&
 		(first.Flags&space.FlagCommit != 0 || slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpStep })):
 		return fmt.Errorf("%w: this commit needs level %d", ErrUnavailable, space.LevelSnapshots)
+	case first.Code == space.OpPrepare && first.Flags&space.FlagSettled != 0 && p.Level() < space.LevelMethods:
+		return fmt.Errorf("%w: a call that commits in several partitions needs level %d", ErrUnavailable, space.LevelMethods)
 	case len(ops) > space.MaxOps && p.Level() < space.LevelOnePhase:
 		return fmt.Errorf("%w: a commit of more than %d operations needs level %d", ErrUnavailable, space.MaxOps, space.LevelOnePhase)
 	case p.Level() < space.LevelStructures && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }):

@@ -145,7 +145,7 @@ const (
 	FlagCreate                        // OpChange: start from an empty value of kind Kind if the key is absent
 	FlagUncounted                     // OpNack: the claim does not count as an attempt
 	FlagCommit                        // OpDecide, OpFinish: the outcome is commit, otherwise abort; OpPrepare: commit at once, with the other participants in Value
-	FlagSettled                       // OpDecide: every participant has finished the commit; kept for Lease after its time
+	FlagSettled                       // OpDecide: every participant has finished the commit; kept for Lease after its time. OpPrepare: the commit of a handler call, which leaves no outcome
 	FlagConfirm                       // with Wait, from LevelAtomic on: an entry that comes later is only held, until the command is repeated
 )
 

@@ -14,6 +14,10 @@ import (
 // records the outcome of a commit, for a caller that gets no reply and asks later. A coordinator that has got the
 // reply names the transaction in the Value of the OpPrepare of a later commit, which drops the record. So a
 // transaction needs no second command.
+//
+// From LevelMethods on, the call of a handler commits in the same way, with FlagSettled in its OpPrepare. Its caller
+// learns the outcome only by a retry, so the home records none. Its last operations are the response, and its further
+// partitions are in ascending order.
 
 const (
 	// outcomeStays is how long after the deadline of its command the home keeps a commit that nobody has settled.
@@ -64,7 +68,7 @@ func appendParts(dst []byte, parts []Part) []byte {
 }
 
 func (d *decoder) parts(dst []Part) []Part {
-	for range d.count(MaxParticipants-1, 2) {
+	for range d.count(MaxPartitions-1, 2) {
 		dst = append(dst, Part{Partition: PartitionID(min(d.uvarint(), MaxPartitions)), Start: int(min(d.uvarint(), MaxCommandBytes))})
 	}
 	return dst
@@ -88,24 +92,38 @@ func (c *Command) validateParts() error {
 	if !c.partsFit() || c.Independent || c.Ops[0].Code != OpPrepare || c.Ops[0].Flags&FlagCommit == 0 {
 		return invalid
 	}
-	if _, ok := decodeSettled(c.Ops[0].Value, make([]TxnID, 0, MaxSettled)); !ok {
+	call := c.Ops[0].Flags&FlagSettled != 0
+	if _, ok := decodeSettled(c.Ops[0].Value, make([]TxnID, 0, MaxSettled)); !ok || !c.partsDiffer(call) {
 		return invalid
 	}
 	for i := 1; i < len(c.Ops); i++ {
-		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) {
+		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) && (!call || o.Code != OpRespond) {
 			return invalid
 		}
 	}
 	for i := range len(c.Parts) + 1 {
 		part := c.Part(i)
-		if i > 0 && slices.ContainsFunc(c.Parts[:i-1], func(x Part) bool { return x.Partition == c.Parts[i-1].Partition }) {
-			return invalid
-		}
 		if err := part.validateOps(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// partsDiffer reports whether no partition has two of the Parts. Only a call may have more than MaxParticipants.
+func (c *Command) partsDiffer(call bool) bool {
+	for i := 1; i < len(c.Parts); i++ {
+		id := c.Parts[i].Partition
+		if call && id <= c.Parts[i-1].Partition || !call && slices.ContainsFunc(c.Parts[:i], func(x Part) bool { return x.Partition == id }) {
+			return false
+		}
+	}
+	return call || len(c.Parts) < MaxParticipants
+}
+
+// isCall reports whether a one-phase commit with this home is that of a handler call.
+func (p *Partition) isCall(c *Command) bool {
+	return c.Ops[0].Flags&FlagSettled != 0 && p.Level() >= LevelMethods
 }
 
 // AppendSettled appends at most [MaxSettled] transactions, as the OpPrepare of a one-phase commit carries them.
@@ -173,9 +191,18 @@ type partFailure struct {
 	missing bool
 }
 
-// validateParticipants opens the partitions other than the home, validates all, and returns the first failure.
+// stale reports whether the part has failed because of what others have written since its reads.
+func (f *partFailure) stale() bool {
+	return f.code == CodeConflict || f.code == CodeLocked || f.code == CodeTrimmed
+}
+
+// validateParticipants opens the partitions other than the home, validates all, and returns the first failure. In a
+// call a stale read goes first, because a write that is refused must not hide that the handler has to run again.
 func validateParticipants(c *Command, to []Participant) (first partFailure) {
-	first.code = to[0].Partition.mayCommit(&Op{Txn: c.Ops[0].Txn, Target: uint64(c.Deadline)})
+	call := to[0].Partition.isCall(c)
+	if !call {
+		first.code = to[0].Partition.mayCommit(&Op{Txn: c.Ops[0].Txn, Target: uint64(c.Deadline)})
+	}
 	start, returned := 0, 0
 	for i := range to {
 		part, failure := c.Part(i), partFailure{code: CodeUnprepared}
@@ -188,6 +215,8 @@ func validateParticipants(c *Command, to []Participant) (first partFailure) {
 			returned += p.prep.returned
 		}
 		if first.code == OK {
+			first = failure
+		} else if call && !first.stale() && !first.missing && (failure.stale() || failure.missing || failure.code == CodeUnprepared) {
 			first = failure
 		}
 		start += len(part.Ops)
@@ -250,6 +279,9 @@ func (x *Participant) validate(part *Command) partFailure {
 }
 
 func (p *Partition) recordCommit(c *Command) {
+	if p.isCall(c) {
+		return
+	}
 	p.setOutcome(c.Ops[0].Txn, outcome{commit: true, until: c.Deadline.Add(outcomeStays)})
 }
 
@@ -274,6 +306,9 @@ func installParts(txn TxnID, to []Participant) {
 // answerParts encodes the reply to a one-phase commit, and keeps it for repeats.
 func (p *Partition) answerParts(c *Command, to []Participant, failure partFailure) []byte {
 	reply := p.reply(OK)
+	if p.isCall(c) {
+		reply.Seq = 0 // tells the caller's views that the writes may lie in any partition
+	}
 	switch {
 	case failure.missing:
 		return p.refuse(CodeArchived)

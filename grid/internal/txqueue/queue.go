@@ -309,3 +309,18 @@ func (qs *Queues) Close() {
 	qs.mu.Unlock()
 	qs.wg.Wait()
 }
+
+// HasKey reports whether transactions without a user have a queue for a key, in any space.
+func (qs *Queues) HasKey(key string) bool {
+	if qs.count.Load() == 0 {
+		return false
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	for k := range qs.mu.by {
+		if k.who == nil && k.key.Key == key {
+			return true
+		}
+	}
+	return false
+}

@@ -17,12 +17,13 @@ const (
 
 // target is a place where the calls of one unit can run.
 type target struct {
-	tier     tier
-	handlers map[string]bool // true if idempotent
-	runs     int             // its capacity
-	limit    int             // calls that it takes from this process now; at most runs
-	inflight int
-	turn     uint64 // when it was last chosen
+	tier      tier
+	handlers  map[string]bool // true if idempotent
+	runs      int             // its capacity
+	limit     int             // calls that it takes from this process now; at most runs
+	inflight  int
+	turn      uint64 // when it was last chosen
+	saturated bool   // it is a worker whose processors are fully used
 
 	link   *link   // nil for tierLocal
 	hosted *Hosted // nil for the others
@@ -33,6 +34,7 @@ type demand struct {
 	handler   string
 	forwarded bool // it must not go to a peer again
 	pinned    bool // it must run in this process
+	onWorker  bool // it must run on a worker of this member
 	// direct marks a request to this process's own HTTP port. The process takes it even while it is not
 	// ready, because a load balancer needs time to notice that.
 	direct bool
@@ -44,7 +46,8 @@ func (t *target) takes(d *demand) bool {
 		limit = t.runs
 	}
 	_, has := t.handlers[d.handler]
-	return has && t.inflight < limit && (!d.forwarded || t.tier != tierPeer) && (!d.pinned || t.tier == tierLocal)
+	return has && t.inflight < limit && (!d.forwarded || t.tier != tierPeer) && (!d.pinned || t.tier == tierLocal) &&
+		(!d.onWorker || t.tier == tierWorker)
 }
 
 // before reports whether t is the better choice. Equals take turns, so that at low load every worker

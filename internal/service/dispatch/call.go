@@ -29,6 +29,7 @@ const (
 const (
 	servicePrefix = "service "
 	routePrefix   = "route "
+	methodPrefix  = "method "
 )
 
 // kind is the first byte of a request. The numbers are part of the protocol.

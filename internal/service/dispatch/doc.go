@@ -9,6 +9,8 @@
 // (queue.go). A forwarded call never waits again: its receiver runs it or declines it, and a declined
 // call goes back to the front of the sender's queue.
 //
+// A member may also pass one run of a method to a worker (method.go). That never waits, and is not forwarded.
+//
 // # Links
 //
 // A worker dials one member and then acts as the server on that connection (attach.go), so it needs

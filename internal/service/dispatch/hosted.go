@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,7 +30,9 @@ type Spec struct {
 	Timeout, Grace time.Duration
 	Services       map[string]Service
 	Routes         Routes
-	JobSpaces      []string
+	// Methods is nil unless the unit's methods may run on workers.
+	Methods   *Methods
+	JobSpaces []string
 	// Views returns the age of the unit's oldest view, and an error if one is stale. It does not block.
 	Views func() (age time.Duration, stale error)
 	// Totals returns what the unit's code has done in this process. It does not block.
@@ -75,6 +78,11 @@ func (d *Dispatcher) Host(spec Spec, unhealthy error) (*Hosted, error) {
 	h.target = target{tier: tierLocal, handlers: map[string]bool{}, runs: spec.Runs, hosted: h}
 	for name, s := range spec.Services {
 		h.target.handlers[servicePrefix+name] = s.Idempotent
+	}
+	if spec.Methods != nil {
+		for handler := range spec.Methods.serve {
+			h.target.handlers[handler] = false
+		}
 	}
 	for _, pattern := range spec.Routes.Bind(h) {
 		h.target.handlers[routePrefix+pattern] = false
@@ -190,6 +198,9 @@ func (h *Hosted) instance() Instance {
 	if in.Program = d.identity.Program; h.spec.Functions != nil {
 		in.Functions = h.spec.Functions()
 	}
+	if h.spec.Methods != nil && !in.Worker {
+		in.MethodRates = h.spec.Methods.rates(now, in.Rates)
+	}
 	in.JobRate = h.jobs.rate(now, float64(in.Jobs.Completed), window)
 	age, err := h.ready()
 	if in.ViewAge = age.Seconds(); errors.Is(err, errStopping) {
@@ -212,6 +223,10 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 		x.Serve(&runContext{Context: c.trace.BeginAttempt(caller), d: h.d, id: c.id}, c.body)
 		c.trace.EndAttempt("")
 		return Reply{}
+	}
+
+	if strings.HasPrefix(c.handler, methodPrefix) {
+		return h.runMethod(caller, c)
 	}
 
 	// The code sees none of the caller's values but the trace: not its user, wherever it runs.

@@ -44,6 +44,9 @@ type link struct {
 	targets map[string]*target  // by unit
 	samples map[string]Instance // of a worker, by unit
 	leaving bool
+	// responsive ends when the other end falls silent, and is replaced when it answers again.
+	responsive context.Context
+	fallSilent context.CancelFunc
 }
 
 // ServeWorker serves the connection of a worker that attaches to this member, until it ends. who is the
@@ -144,6 +147,7 @@ func (l *link) poll(again func() bool) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		l.update(&offers{})
+		l.fallSilent()
 	}()
 	q := pollRequest{Sender: d.cfg.Self.Name()}
 	for more := true; more; {
@@ -171,6 +175,9 @@ func (l *link) poll(again func() bool) {
 func (l *link) update(got *offers) {
 	d, changed := l.d, false
 	l.traces.Store(got.Traces)
+	if l.responsive == nil || l.responsive.Err() != nil {
+		l.responsive, l.fallSilent = context.WithCancel(d.ctx)
+	}
 	l.leaving, l.samples = got.Leaving, map[string]Instance{}
 	for name := range got.Units {
 		if !l.mayRun(name) {
@@ -199,7 +206,7 @@ func (l *link) update(got *offers) {
 			u.waiting = o.Waiting
 		}
 		if o.Instance != nil {
-			l.samples[name] = *o.Instance
+			l.samples[name], t.saturated = *o.Instance, o.Instance.CPU >= saturated
 		}
 		u.grant(t)
 	}
@@ -210,6 +217,9 @@ func (l *link) update(got *offers) {
 
 // silence stops the calls to a link that has not answered in time. The caller holds d.mu.
 func (l *link) silence() {
+	if l.fallSilent != nil {
+		l.fallSilent()
+	}
 	for _, t := range l.targets {
 		t.limit = 0
 	}

@@ -31,11 +31,13 @@ type Load struct {
 	Jobs      int        `json:"jobs"`      // due or claimed
 	JobRate   float64    `json:"job_rate"`  // completed per second
 	Instances []Instance `json:"instances"` // members first, then by name
+	// MethodLimit is empty unless the unit's methods may run on workers, and more of those would not help.
+	MethodLimit MethodLimit `json:"method_limit,omitempty"`
 	// Functions sums those of the instances, by kind and name.
 	Functions []Function `json:"functions,omitempty"`
 }
 
-// Rates describe the calls of services and routes, as means over the last three seconds.
+// Rates describe the calls of services and routes, and the runs of methods that a worker could take, as means over the last three seconds.
 type Rates struct {
 	Running   float64 `json:"running"`
 	Waiting   float64 `json:"waiting"`
@@ -87,6 +89,8 @@ type Instance struct {
 	ViewAge   float64  `json:"view_age"` // of its oldest view, in seconds
 	JobRate   float64  `json:"job_rate"`
 	JobSpaces []string `json:"job_spaces,omitempty"`
+	// MethodRates is nil unless the instance is a member, and the unit's methods may run on workers.
+	MethodRates *MethodRates `json:"method_rates,omitempty"`
 	Totals
 	// Functions is empty in a Load, which has their sum.
 	Functions []Function `json:"functions,omitempty"`
@@ -239,10 +243,10 @@ func sum(reports []memberReport) Loads {
 		}
 	}
 	for name, load := range all.Units {
-		load.Functions = takeFunctions(load.Instances)
+		load.Functions, load.MethodLimit = takeFunctions(load.Instances), methodLimit(load.Instances)
 		var spaces []string
 		for _, in := range load.Instances {
-			load.CPU, load.Jobs, load.JobRate = load.CPU+in.CPU, load.Jobs+in.Claimed, load.JobRate+in.JobRate
+			load.CPU, load.Jobs, load.JobRate = load.CPU+in.scalableCPU(), load.Jobs+in.Claimed, load.JobRate+in.JobRate
 			spaces = append(spaces, in.JobSpaces...)
 		}
 		slices.Sort(spaces)

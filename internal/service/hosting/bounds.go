@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
 
 // DefaultRemember is how long the answer to a request with an id is kept.
@@ -16,8 +18,10 @@ type Bounds struct {
 	Remember time.Duration // how long the answer to a request with an id is kept
 	// RefuseWrites refuses writes that are made with the handler's context: see Run.
 	RefuseWrites bool
-	// Across lets the handler use any partition.
+	// Across lets the handler use any partition also below space.LevelMethods, and makes all its queries whole.
 	Across bool
+	// Workers is nil unless workers may run the handler, which then has a Timeout.
+	Workers *dispatch.Methods
 }
 
 // Bounded is a handler that has bounds.

@@ -46,7 +46,7 @@ func (h *FSM) applyOnePhase(partitions map[space.PartitionID]*Hosted, b []byte) 
 		h.onePhase.participants = to
 	}()
 	home := space.PartitionID(parser.Uvarint())
-	for range min(parser.Uvarint(), space.MaxParticipants) {
+	for range min(parser.Uvarint(), control.MaxPartitions) {
 		to = append(to, space.Participant{Now: space.Time(parser.Varint())})
 	}
 	if err := errors.Join(parser.Err(), space.DecodeCommand(c, b[len(b)-parser.Len():])); err != nil || len(c.Parts) == 0 || len(to) != 1+len(c.Parts) {

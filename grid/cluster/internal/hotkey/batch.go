@@ -46,7 +46,6 @@ const (
 type callBatch struct {
 	sc      *Scheduler
 	queue   *keyQueue
-	p       Partition
 	begun   time.Time
 	until   time.Time // the deadline for waiting under backpressure
 	overlay writeOverlay
@@ -61,9 +60,10 @@ type callBatch struct {
 	// locked has the keys on which the batch holds advisory locks, as owner.
 	locked map[keylock.Key]keylock.Mode
 	owner  space.TxnID
-	// ops and encoded are scratch buffers of the goroutine that runs the handlers.
-	ops     []space.Op
-	encoded []byte
+	// These are scratch buffers of the goroutine that runs the handlers.
+	ops, decoded []space.Op
+	buffer       commandBuffer
+	encoded      []byte
 
 	mu struct {
 		sync.Mutex
@@ -93,8 +93,8 @@ func (e *batchResult) pending() bool {
 // executedCall is a call whose handler has run in a batch.
 type executedCall struct {
 	q         *queuedCall
-	command   []byte
-	refused   *pendingRefusal // set instead of command
+	sub       rpc.Submission
+	refused   *pendingRefusal // set instead of sub
 	predicted []prediction
 }
 
@@ -106,19 +106,19 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	steady := false // the last finished batch committed completely
 	calls := 0      // size of the last batch
 	for ahead != nil || sc.await(kq) {
-		p := kq.l.Partition(kq.partition)
+		p := kq.l.Partition(kq.first.partition)
 		if p == nil {
 			sc.Release(kq.l.NotLeader())
 			return
 		}
-		r := &callBatch{sc: sc, queue: kq, p: p, inFlight: ahead, overlay: left}
+		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left}
 		if ahead == nil {
 			r.owner, r.locked = sc.lock(kq)
 		}
 		if ahead == nil && sc.prioritize(kq) {
 			// The tick is a barrier: writes that are already proposed are applied before the batch
 			// starts.
-			_ = kq.l.Tick(sc.ctx, kq.partition) // if it fails, so will the batch
+			_ = kq.l.Tick(sc.ctx, p.ID()) // if it fails, so will the batch
 		}
 		r.begun, r.until = time.Now(), sc.cfg.AdmitDeadline()
 		r.mu.served = make([]executedCall, 0, calls+calls/4)
@@ -165,7 +165,7 @@ func (r *callBatch) awaitInFlight() bool {
 func (r *callBatch) requeueAll() {
 	for _, s := range r.mu.served {
 		if s.refused != nil || s.q.reopen() {
-			r.sc.requeue(r.queue, s.q, nil)
+			r.sc.requeue(r.queue, s.q, queueKey{})
 		}
 	}
 }
@@ -193,27 +193,26 @@ func (r *callBatch) seal() bool {
 	return true
 }
 
-// add appends a call to the batch and records its writes in the overlay. now is the time at which the
+// add appends a call to the batch and records its writes in the overlay. at is the time at which the
 // call ran. add returns false if the batch is sealed.
-func (r *callBatch) add(s executedCall, ops []space.Op, now space.Time) bool {
+func (r *callBatch) add(s executedCall, ops []space.Op, at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.sealed {
 		return false
 	}
 	r.mu.served = append(r.mu.served, s)
-	r.bytes += len(s.command)
+	r.bytes += len(s.sub.Command)
 	if s.predicted != nil {
 		r.overlay.addPredicted(s.predicted)
 		return true
 	}
-	r.full = !r.overlay.add(ops, now, r.sc.leaseOf)
+	r.full = !r.overlay.add(ops, func(p space.PartitionID) space.Time { return r.queue.l.Clock(p, at) }, r.sc.leaseOf)
 	return true
 }
 
 // run runs the handlers of the batch. It returns false if another goroutine has taken over the queue.
 func (r *callBatch) run() bool {
-	var c space.Command
 	at := r.begun
 	for n := 0; !r.full; {
 		if r.cut = n == maxBatchCalls || r.bytes >= MaxBatchBytes || r.late(at); r.cut {
@@ -228,16 +227,15 @@ func (r *callBatch) run() bool {
 			continue
 		}
 		n++
-		now := r.queue.l.Clock(r.p.ID(), at)
-		s, some := r.serve(q, now, &c)
+		s, ops, some := r.serve(q, at)
 		r.searched = r.searched || q.searches.Load()
 		switch {
-		case !some, r.add(s, c.Ops, now):
+		case !some, r.add(s, ops, at):
 			at = time.Now()
 		case s.refused == nil && !q.reopen():
 			return false // the caller has given up
 		case time.Since(at) < HandlerTime/2:
-			r.sc.requeue(r.queue, q, nil) // earlier handlers used up the time
+			r.sc.requeue(r.queue, q, queueKey{}) // earlier handlers used up the time
 			return false
 		default:
 			r.sc.cfg.Logger.Warn("a handler takes long: the others do not wait for it", "unit", q.call.Unit, "handler", q.call.Handler, "time", time.Since(at))
@@ -272,54 +270,57 @@ func (r *callBatch) late(now time.Time) bool {
 	return took >= pipelinedBatchTime || took >= batchTime && !r.inFlight.pending()
 }
 
-// serve runs one call on the overlay. It returns false if the call stays out of the batch because it
-// was answered, requeued or abandoned. now is the time on the partition's clock. c.Ops receives the
-// operations of the call's command, and is empty if the call needs no command.
-func (r *callBatch) serve(q *queuedCall, now space.Time, c *space.Command) (s executedCall, some bool) {
-	c.Ops = c.Ops[:0]
-	if q.callback != nil && q.ctx.Err() != nil { // an enqueued call has no goroutine that removes it
-		q.finish(rpc.Outcome{Err: leftQueueError(q)})
-		return s, false
-	}
+// serve runs one call on the overlay, as of the time at. It returns false if the call stays out of the batch because it
+// was answered, requeued or abandoned. ops are those of its command, and valid until the next call is served.
+func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []space.Op, some bool) {
 	sc, l := r.sc, r.queue.l
-	since := r.p.Changelog().Last()
-	v := &View{ctx: q.ctx, sc: sc, l: l, q: q, p: r.p, now: now, overlay: &r.overlay, scratch: r.ops[:0]}
+	home := l.Partition(q.call.Partition)
+	switch {
+	case q.callback != nil && q.ctx.Err() != nil: // an enqueued call has no goroutine that removes it
+		q.finish(rpc.Outcome{Err: leftQueueError(q)})
+		return s, nil, false
+	case home == nil:
+		q.finish(rpc.Outcome{Err: l.NotLeader()})
+		return s, nil, false
+	}
+	v := sc.newView(l, home, q, at)
+	v.overlay, v.scratch = &r.overlay, r.ops[:0]
 	ops, err := sc.attempt(q, v)
-	if errors.Is(err, errNextBatch) || v.sawOverlayValue.Load() && r.p.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
+	if errors.Is(err, errNextBatch) || v.sawOverlayValue && home.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
 		// The call runs in the next batch: its search needs this batch applied, or it read an
 		// uncommitted value, for which there is no check below space.LevelRows.
-		sc.requeue(r.queue, q, nil)
+		sc.requeue(r.queue, q, queueKey{})
 		r.full = true
-		return s, false
+		return s, nil, false
 	}
 	r.overlay.bind(ops)
-	speculative := v.sawOverlay.Load() || v.hid.Load()
+	speculative := v.sawOverlay || len(v.hid) > 0
 	if err != nil {
 		err = refusal(err)
 		handler, own := errors.AsType[*rpc.HandlerError](err)
 		switch {
 		case dependsOnReads(err) && !q.call.Repeat && (!own || !speculative):
-			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
+			s, some = deferRefusal(q, v.refusal(err, ops), speculative)
+			return s, nil, some
 		case !own:
 			q.finish(rpc.Outcome{Err: err})
-			return s, false
+			return s, nil, false
 		}
 		// The refusal may rest on a write that never commits, or on the call's own earlier effect.
 		// Propose it, so that Apply decides.
 		ops = respondRefusal(ops, handler)
 	}
-	command := q.command(ops)
-	r.ops, r.encoded = ops, command.Append(r.encoded[:0])
-	sub := rpc.Submission{Partition: r.p.ID(), Command: bytes.Clone(r.encoded)}
-	if c.Ops, err = l.Admit(q.ctx, sub, c.Ops, r.until); err != nil {
+	r.ops, r.encoded = ops, sc.appendCommand(r.encoded[:0], &r.buffer, q, ops)
+	sub := rpc.Submission{Partition: home.ID(), Command: bytes.Clone(r.encoded)}
+	if r.decoded, err = l.Admit(q.ctx, sub, r.decoded, r.until); err != nil {
 		if !q.call.Repeat && malformedCommand(err) {
-			c.Ops = c.Ops[:0]
-			return deferRefusal(q, &pendingRefusal{err, ops, since}, speculative)
+			s, some = deferRefusal(q, v.refusal(err, ops), speculative)
+			return s, nil, some
 		}
 		q.finish(rpc.Outcome{Err: err})
-		return s, false
+		return s, nil, false
 	}
-	return executedCall{q: q, command: sub.Command, predicted: v.predicted}, q.propose()
+	return executedCall{q: q, sub: sub, predicted: v.predicted}, r.decoded, q.propose()
 }
 
 // leaseOf returns the default lease of a space.
@@ -348,29 +349,32 @@ func (r *callBatch) finish() (whole bool) {
 			refused = append(refused, s)
 			continue
 		}
-		subs, of = append(subs, rpc.Submission{Partition: r.p.ID(), Command: s.command}), append(of, s)
+		subs, of = append(subs, s.sub), append(of, s)
 	}
 	refused, retried := r.validateRefusals(refused)
 	var wg sync.WaitGroup
 	if len(refused) > 0 {
 		wg.Go(func() {
 			unsure := l.Confirm(sc.ctx)
-			if l.Partition(r.p.ID()) != r.p {
-				unsure = l.NotLeader() // calls may have joined the batch after the partition moved away
-			}
 			for _, s := range refused {
-				s.q.finish(rpc.Outcome{Err: cmp.Or(unsure, s.refused.err)})
+				err := cmp.Or(unsure, s.refused.err)
+				if home := s.refused.reads.home; l.Partition(home.ID()) != home {
+					err = l.NotLeader() // the call may have joined the batch after the partition moved away
+				}
+				s.q.finish(rpc.Outcome{Err: err})
 			}
 		})
 	}
-	stamp := l.Clock(r.p.ID(), time.Now())
+	proposed := time.Now()
 	beaten, whole := len(subs)+retried > 0, retried == 0
 	for i, out := range l.Submit(sc.ctx, subs) {
 		q := of[i].q
 		sc.traceCommit(q, out)
 		sc.publishHeld(q, out)
-		v := decideRetry(out, of[i].command, stamp)
-		whole = whole && out.Err == nil && !space.Aborted(out.Reply)
+		v := retryDecision{final: true}
+		if out.Err != nil || space.Aborted(out.Reply) {
+			v, whole = decideRetry(&out, &subs[i], l.Clock(q.call.Partition, proposed)), false
+		}
 		switch {
 		case v.final:
 			beaten = false
@@ -390,9 +394,10 @@ func (r *callBatch) finish() (whole bool) {
 func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 	if v.locked {
 		q.ready = time.Now().Add(backoff.Jittered(lockWait))
-		if q.attempt >= lockedAttempts && v.lockedKey.Key != "" {
-			r.sc.contend(r.queue, v.lockedKey)
+		if q.attempt >= lockedAttempts && len(v.met.key) > 0 {
+			r.sc.contend(r.queue, keylock.Key{Space: v.metSpace, Key: string(v.met.key)})
 		}
+		v.met = queueKey{}
 	}
-	r.sc.requeue(r.queue, q, v.conflictKey)
+	r.sc.requeue(r.queue, q, v.met)
 }

@@ -17,6 +17,9 @@
 // wrong guess aborts and is retried. A handler error that produces no command is validated on the
 // leader instead (refusal.go).
 //
+// A call may use all partitions of the group, and is still one command (command.go). A call that uses another group
+// leaves this package with rpc.ErrOtherGroup.
+//
 // A follower may run a call too, and leaves it to the leader if it meets contention (follower.go).
 //
 // The package reaches raft and the partitions only through [Leader]. Its tests need a running member,

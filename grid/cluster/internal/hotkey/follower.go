@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -13,16 +14,14 @@ import (
 // reply to its command brings up to date. If the second fails too, the entry is contended.
 const followerRuns = 2
 
-// Follower is a replica that does not lead, and runs one call.
-type Follower struct {
-	Partition Partition
-	// Clock estimates the time on the partition's clock.
-	Clock func(context.Context) (space.Time, error)
+// Follower is a replica that does not lead. Its clocks are estimates.
+type Follower interface {
+	Replica
 	// CatchUp waits until the replica has what its member's commands have been told is committed. It returns
 	// false if the replica lags.
-	CatchUp func(context.Context) bool
+	CatchUp(ctx context.Context) bool
 	// Submit sends a command to the leader, and waits for its outcome.
-	Submit func(context.Context, rpc.Submission) rpc.Outcome
+	Submit(ctx context.Context, sub rpc.Submission) rpc.Outcome
 }
 
 // InvokeOnFollower runs a handler on a replica that may be stale, and has the leader validate and commit the result,
@@ -37,11 +36,11 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 		if err != nil {
 			return nil, err
 		}
-		c := q.command(ops)
-		out := f.Submit(q.ctx, rpc.Submission{Partition: call.Partition, Command: c.Append(nil)})
+		sub := rpc.Submission{Partition: call.Partition, Command: sc.appendCommand(nil, new(commandBuffer), q, ops)}
+		out := f.Submit(q.ctx, sub)
 		sc.traceCommit(q, out)
 		sc.publishHeld(q, out)
-		switch v := decideRetry(out, nil, 0); {
+		switch v := decideRetry(&out, &sub, 0); {
 		case errors.Is(out.Err, rpc.ErrIndeterminate):
 			return nil, out.Err
 		case out.Err != nil, v.locked:
@@ -57,13 +56,12 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]space.Op, error) {
 	// Most calls use entries that have not changed lately, so a replica that lags still gets a first run. Otherwise
 	// a CPU quota, which makes followers lag, would send all calls to the leader when it is busiest.
-	now, err := f.Clock(q.ctx)
-	if err != nil || !f.CatchUp(q.ctx) && q.attempt > 0 {
+	current, home := f.CatchUp(q.ctx), f.Partition(q.call.Partition)
+	if home == nil || !current && q.attempt > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}
-	ops, err := sc.runDetached(q, func() ([]space.Op, error) {
-		return sc.attempt(q, &View{ctx: q.ctx, sc: sc, l: leaderOnlyReads{}, q: q, p: f.Partition, now: now})
-	})
+	view := sc.newView(leaderOnlyReads{f}, home, q, time.Now())
+	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.attempt(q, view) })
 	if abandoned, ok := errors.AsType[abandonedError](err); ok {
 		return nil, abandoned.error
 	}
@@ -77,7 +75,7 @@ func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]space.Op, error
 }
 
 // leaderOnlyReads fails the reads that a follower cannot make, which discards the run.
-type leaderOnlyReads struct{}
+type leaderOnlyReads struct{ Replica }
 
 var errLeaderOnlyRead = fmt.Errorf("%w: this read needs the leader", rpc.ErrUnavailable)
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -20,14 +19,15 @@ import (
 // The call runs at once unless its routing key has a queue. After a conflict it waits in the queue of
 // the contended key. Invoke blocks until the call is answered, ctx ends or the leadership ends. It
 // fails with [rpc.ErrLineFull] if the queue is full. If ctx ends after the command was proposed, the
-// error says that the outcome is unknown.
+// error says that the outcome is unknown. It fails with [rpc.ErrOtherGroup], and without effect, if the handler uses a
+// partition that the group does not have.
 func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation) ([]byte, error) {
 	q := sc.newCall(ctx, call)
 	q.answer = make(chan rpc.Outcome, 1)
 	defer q.trace.End()
-	behind := call.Key
-	if !sc.exists(l, p.ID(), behind) {
-		behind = nil
+	behind := q.routingKey()
+	if !sc.exists(l, behind) {
+		behind = queueKey{}
 	}
 	return sc.runCall(l, p, q, behind, false)
 }
@@ -37,7 +37,7 @@ func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rp
 // it returns false and does nothing.
 func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
 	p := l.Partition(call.Partition)
-	if p == nil || !sc.exists(l, p.ID(), call.Key) {
+	if p == nil || !sc.exists(l, queueKey{call.Partition, call.Key}) {
 		return false
 	}
 	q := sc.newCall(ctx, call)
@@ -49,59 +49,59 @@ func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation
 		}
 		alone := &queuedCall{ctx: q.ctx, call: call, number: q.number, attempt: q.attempt, trace: q.trace, answer: make(chan rpc.Outcome, 1)}
 		go func() {
-			reply, err := sc.runCall(l, p, alone, nil, true)
+			reply, err := sc.runCall(l, p, alone, queueKey{}, true)
 			q.trace.End()
 			answer(rpc.Outcome{Reply: reply, Err: err})
 		}()
 	}
-	if err := sc.join(l, p.ID(), call.Key, q); err != nil {
+	if err := sc.join(l, q.routingKey(), q); err != nil {
 		q.finish(rpc.Outcome{Err: err})
 	}
 	return true
 }
 
 // runCall drives a call until it is answered. The call waits in the queue of the key behind, or runs
-// alone if behind is nil. passed means that a queue has evicted the call.
-func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind []byte, passed bool) ([]byte, error) {
+// alone if that is zero. passed means that a queue has evicted the call.
+func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind queueKey, passed bool) ([]byte, error) {
 	for ; ; passed = true {
-		if behind == nil {
+		if behind.key == nil {
 			reply, met, err := sc.invokeAlone(l, p, q, passed)
-			if met == nil {
+			if met.key == nil {
 				return reply, err
 			}
 			behind = met
 		}
-		reply, err := sc.waitInQueue(l, p.ID(), behind, q)
+		reply, err := sc.waitInQueue(l, behind, q)
 		if !errors.Is(err, errEvicted) {
 			return reply, err
 		}
-		behind = nil
+		behind = queueKey{}
 	}
 }
 
 // invokeAlone runs a call outside any queue. After a conflict it returns the key to queue at. An
 // evicted call (passed) is not queued again: it is retried until its context ends.
-func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bool) (reply, behind []byte, err error) {
+func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bool) (reply []byte, behind queueKey, err error) {
 	ctx := q.ctx
 	for {
 		out, v := sc.runAlone(l, p, q, passed)
 		switch {
 		case v.final:
-			return out.Reply, nil, out.Err
-		case v.queue != nil:
+			return out.Reply, queueKey{}, out.Err
+		case v.queue.key != nil:
 			return nil, v.queue, nil
 		case v.locked && !backoff.Pause(ctx, lockWait):
-			return nil, nil, fmt.Errorf("%w: %w", rpc.ErrUnavailable, space.CodeLocked.Err())
+			return nil, queueKey{}, fmt.Errorf("%w: %w", rpc.ErrUnavailable, space.CodeLocked.Err())
 		case ctx.Err() != nil:
-			return nil, nil, fmt.Errorf("%w: others change what the handler reads before it is done: %w", rpc.ErrUnavailable, context.Cause(ctx))
-		case v.locked && !passed && q.attempt >= lockedAttempts && v.lockedKey.Key != "":
-			return nil, []byte(v.lockedKey.Key), nil
+			return nil, queueKey{}, fmt.Errorf("%w: others change what the handler reads before it is done: %w", rpc.ErrUnavailable, context.Cause(ctx))
+		case v.locked && !passed && q.attempt >= lockedAttempts && len(v.met.key) > 0:
+			return nil, v.met, nil
 		case !v.locked && !passed:
-			if len(v.conflictKey) == 0 || q.searches.Load() {
+			if len(v.met.key) == 0 || q.searches.Load() {
 				// A search finds a different entry each time, so queue at the routing key.
-				v.conflictKey = q.call.Key
+				v.met = q.routingKey()
 			}
-			return nil, v.conflictKey, nil
+			return nil, v.met, nil
 		}
 	}
 }
@@ -114,8 +114,8 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 // refusal is then proposed like a transaction, so that the deduplication record of the earlier
 // attempt wins if there is one.
 func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
-	ctx, call, since := q.ctx, q.call, p.Changelog().Last()
-	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, p, q) })
+	ctx, call, view := q.ctx, q.call, sc.newView(l, p, q, time.Now())
+	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, view) })
 	if err != nil {
 		if abandoned, ok := errors.AsType[abandonedError](err); ok {
 			return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
@@ -123,25 +123,24 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 		handler, own := errors.AsType[*rpc.HandlerError](err)
 		switch {
 		case !call.Repeat && dependsOnReads(err):
-			return sc.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+			return sc.refuseAlone(ctx, l, view.refusal(err, ops))
 		case !own:
 			return rpc.Outcome{Err: err}, retryDecision{final: true}
 		}
 		ops = respondRefusal(ops, handler)
 	}
 	if !passed {
-		if behind := sc.queueKeyFor(l, p.ID(), ops); behind != nil {
+		if behind := sc.queueKeyFor(l, ops); behind.key != nil {
 			return rpc.Outcome{}, retryDecision{queue: behind}
 		}
-		if behind := blockedKey(l.Locks(), ops); behind != nil {
-			return rpc.Outcome{}, retryDecision{queue: slices.Clone(behind)}
+		if behind := blockedKey(l.Locks(), ops); behind.key != nil {
+			return rpc.Outcome{}, retryDecision{queue: behind}
 		}
 	}
-	c := q.command(ops)
-	sub := rpc.Submission{Partition: call.Partition, Command: c.Append(nil)}
+	sub := rpc.Submission{Partition: call.Partition, Command: sc.appendCommand(nil, new(commandBuffer), q, ops)}
 	if _, err := l.Admit(ctx, sub, nil, sc.cfg.AdmitDeadline()); err != nil {
 		if !call.Repeat && malformedCommand(err) {
-			return sc.refuseAlone(ctx, l, p, &pendingRefusal{err, checks(ops), since})
+			return sc.refuseAlone(ctx, l, view.refusal(err, ops))
 		}
 		return rpc.Outcome{Err: err}, retryDecision{final: true}
 	}
@@ -149,7 +148,7 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 	out := l.Submit(ctx, []rpc.Submission{sub})[0]
 	sc.traceCommit(q, out)
 	sc.publishHeld(q, out)
-	v := decideRetry(out, sub.Command, stamp)
+	v := decideRetry(&out, &sub, stamp)
 	if !v.final && !q.nextAttempt(v.deduplicated) {
 		return rpc.Outcome{Reply: spentReply()}, retryDecision{final: true}
 	}
@@ -168,17 +167,18 @@ func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 
 // retryDecision says what to do with a call after one attempt.
 type retryDecision struct {
-	final        bool        // the outcome is the call's answer; otherwise the attempt had no effect
-	locked       bool        // a cross-partition transaction has locked an entry
-	lockedKey    keylock.Key // of that entry, if the command names it
-	conflictKey  []byte      // the key of an entry that changed after it was read
-	deduplicated bool        // the reply is the recorded one of an earlier proposal
-	queue        []byte      // nothing was proposed, because calls that use the same entries are queued at this key
+	final  bool // the outcome is the call's answer; otherwise the attempt had no effect
+	locked bool // a cross-partition transaction has locked an entry
+	// met is the key of that entry, or of one that changed after it was read, if the command names it.
+	met          queueKey
+	metSpace     space.ID
+	deduplicated bool     // the reply is the recorded one of an earlier proposal
+	queue        queueKey // nothing was proposed, because calls that use the same entries are queued at this key
 }
 
-// decideRetry classifies the outcome of a command. stamp is the time on the partition's clock before
-// the command was proposed.
-func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecision {
+// decideRetry classifies the outcome of a command. stamp is the time on the home's clock before the command was
+// proposed. If a partition has left the group meanwhile, it replaces the outcome with [rpc.ErrOtherGroup].
+func decideRetry(out *rpc.Outcome, sub *rpc.Submission, stamp space.Time) retryDecision {
 	if out.Err != nil || !space.Aborted(out.Reply) {
 		return retryDecision{final: true}
 	}
@@ -188,19 +188,16 @@ func decideRetry(out rpc.Outcome, command []byte, stamp space.Time) retryDecisio
 	}
 	v := retryDecision{deduplicated: r.Clock < stamp}
 	code := r.Results[r.Failed].Code
+	if code == space.CodeUnprepared {
+		*out = rpc.Outcome{Err: rpc.ErrOtherGroup}
+	}
 	if code != space.CodeLocked && code != space.CodeConflict && code != space.CodeTrimmed {
 		v.final = true
 		return v
 	}
-	var c space.Command
-	var failed space.Op
-	if !v.deduplicated && space.DecodeCommand(&c, command) == nil && r.Failed < len(c.Ops) {
-		failed = c.Ops[r.Failed]
-	}
-	if v.locked = code == space.CodeLocked; v.locked {
-		v.lockedKey = keylock.Key{Space: failed.Space, Key: string(failed.Key)}
-	} else {
-		v.conflictKey = failed.Key
+	if v.locked = code == space.CodeLocked; !v.deduplicated {
+		failed := failedOp(sub, r.Failed)
+		v.met, v.metSpace = keyOfOp(&failed), failed.Space
 	}
 	return v
 }
@@ -238,18 +235,19 @@ func (sc *Scheduler) runDetached(q *queuedCall, handle func() ([]space.Op, error
 type abandonedError struct{ error }
 
 // handle runs the handler. If the handler fails after the view hid an expired entry from it, handle
-// ticks the partition and runs the handler again: the expiry counts only once it is in the log, and
+// ticks its partition and runs the handler again: the expiry counts only once it is in the log, and
 // the lease may be renewed before that. A transaction needs no second run, because its command is
 // stamped later than the handler's view.
-func (sc *Scheduler) handle(l Leader, p Partition, q *queuedCall) ([]space.Op, error) {
-	ctx := q.ctx
-	v := &View{ctx: ctx, sc: sc, l: l, q: q, p: p, now: l.Clock(p.ID(), time.Now())}
-	ops, err := sc.attempt(q, v)
-	if err != nil && v.hid.Load() && !errors.Is(err, rpc.ErrUnavailable) {
-		if err := l.Tick(ctx, p.ID()); err != nil {
-			return nil, err
+func (sc *Scheduler) handle(l Leader, v *View) ([]space.Op, error) {
+	ops, err := sc.attempt(v.q, v)
+	if err != nil && len(v.hid) > 0 && !errors.Is(err, rpc.ErrUnavailable) {
+		for _, id := range v.hid {
+			if err := l.Tick(v.ctx, id); err != nil {
+				return nil, err
+			}
 		}
-		ops, err = sc.attempt(q, v)
+		v.spans = false
+		ops, err = sc.attempt(v.q, v)
 	}
 	if err != nil {
 		return ops, refusal(err)

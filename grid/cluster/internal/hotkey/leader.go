@@ -40,12 +40,9 @@ type Leader interface {
 	Serving() bool
 	// NotLeader returns the error that redirects a caller to the current leader.
 	NotLeader() error
-	// Partition returns a partition of the group, or nil if it is not served here.
-	Partition(id space.PartitionID) Partition
-	// Clock converts a local time to the partition's clock.
-	Clock(id space.PartitionID, now time.Time) space.Time
 	// Admit validates a command and waits under backpressure, no longer than until. It returns the
-	// command's operations, decoded into scratch.
+	// command's operations, decoded into scratch and with their partitions in Home. It
+	// fails with [rpc.ErrOtherGroup] if one of its parts is not here.
 	Admit(ctx context.Context, sub rpc.Submission, scratch []space.Op, until time.Time) ([]space.Op, error)
 	// Submit proposes commands in order and waits for their outcomes.
 	Submit(ctx context.Context, subs []rpc.Submission) []rpc.Outcome
@@ -66,16 +63,23 @@ type Locker interface {
 // Reader is the part of a [Leader] that reads partitions. Arguments and results are values, because a
 // pointer or closure that is passed through an interface escapes to the heap.
 type Reader interface {
-	// Validate calls [ReadSet.Validate] while no command is being applied, and returns the updated set.
-	// It fails if p has left the replica.
-	Validate(ctx context.Context, p Partition, set ReadSet) (ReadSet, error)
-	// ValidateAll does the same for several sets, in place and against one state of p.
-	ValidateAll(ctx context.Context, p Partition, sets []ReadSet) error
+	// Validate calls [ReadSet.Validate] for each set, while no command is being applied. It fails if a set's home has
+	// left the replica.
+	Validate(ctx context.Context, sets []ReadSet) error
 	viewReader
 }
 
-// viewReader is what a [View] reads beside its partition's memory.
+// Replica has the partitions of a group.
+type Replica interface {
+	// Partition returns a partition of the group, or nil if it is not served here.
+	Partition(id space.PartitionID) Partition
+	// Clock converts a local time to the partition's clock.
+	Clock(id space.PartitionID, now time.Time) space.Time
+}
+
+// viewReader is what a [View] reads.
 type viewReader interface {
+	Replica
 	// ReadArchived looks up an entry that is not in memory.
 	ReadArchived(ctx context.Context, p Partition, id space.ID, key []byte) (rpc.Found, error)
 	// FindJob calls p.FindJob while no command is being applied.

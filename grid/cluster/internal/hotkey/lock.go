@@ -13,10 +13,7 @@ import (
 func (sc *Scheduler) contend(kq *keyQueue, k keylock.Key) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for kq.mergedInto != nil {
-		kq = kq.mergedInto
-	}
-	if kq.contended == nil {
+	if kq = kq.current(); kq.contended == nil {
 		kq.contended = map[keylock.Key]keylock.Mode{}
 	}
 	kq.contended[k] = keylock.Exclusive
@@ -70,12 +67,12 @@ func (r *callBatch) blocked() (some bool) {
 	return some
 }
 
-// blockedKey returns a key that ops write and that a transaction has locked, or nil.
-func blockedKey(locks *keylock.Table, ops []space.Op) []byte {
+// blockedKey returns a key that ops write and that a transaction has locked, if there is one.
+func blockedKey(locks *keylock.Table, ops []space.Op) queueKey {
 	for i := 0; i < len(ops) && locks.Len() > 0; i++ {
 		if o := &ops[i]; (o.Code == space.OpWrite || o.Code == space.OpTake || o.Code == space.OpStructure) && locks.Blocked(space.TxnID{}, o.Space, o.Key, keylock.Write) {
-			return o.Key
+			return keyOfOp(o)
 		}
 	}
-	return nil
+	return queueKey{}
 }

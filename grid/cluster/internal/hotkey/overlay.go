@@ -86,16 +86,16 @@ func (at *overlayEntry) matches(f *space.Filter) bool {
 	return at.present && f.Matches(at.entry.Kind, at.entry.Value)
 }
 
-// add records the writes of a command. now is the time on the partition's clock, and lease returns
+// add records the writes of a command. now returns the time on the clock of an operation's partition, and lease
 // the default lease of a space. add returns false if the command's result cannot be predicted; no
 // further call may run on the overlay then.
-func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) time.Duration) bool {
+func (x *writeOverlay) add(ops []space.Op, now func(space.PartitionID) space.Time, lease func(space.ID) time.Duration) bool {
 	told := true
 	for i := range ops {
 		o := &ops[i]
 		var at overlayEntry
 		switch o.Code {
-		case space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpRead, space.OpReadMatch, space.OpRespond:
+		case space.OpCheck, space.OpCheckValue, space.OpCheckMatch, space.OpRead, space.OpReadMatch, space.OpRespond, space.OpPrepare:
 			continue
 		case space.OpTake:
 		case space.OpWrite:
@@ -105,7 +105,7 @@ func (x *writeOverlay) add(ops []space.Op, now space.Time, lease func(space.ID) 
 				asked = lease(o.Space)
 			}
 			if asked > 0 {
-				deadline = now.Add(asked)
+				deadline = now(o.Home).Add(asked)
 			}
 			// A write that keeps the lease is predictable only if it states the remaining time.
 			told = told && (o.Flags&space.FlagKeepLease == 0 || o.Lease != 0) && (asked <= 0 || asked >= shortLease)
@@ -148,12 +148,12 @@ func (x *writeOverlay) bind(ops []space.Op) {
 		case !at.present:
 			o.Match = 0
 		case at.writer != nil:
-			*o = space.Op{Code: space.OpCheckValue, Space: o.Space, Key: o.Key, Txn: at.writer.command, Value: at.writer.mark[:]}
+			*o = space.Op{Code: space.OpCheckValue, Space: o.Space, Key: o.Key, Home: o.Home, Txn: at.writer.command, Value: at.writer.mark[:]}
 		default:
 			if at.fingerprint == nil {
 				at.fingerprint = space.Fingerprint(at.entry.Value)
 			}
-			*o = space.Op{Code: space.OpCheckValue, Space: o.Space, Key: o.Key, Kind: at.entry.Kind, Value: at.fingerprint}
+			*o = space.Op{Code: space.OpCheckValue, Space: o.Space, Key: o.Key, Home: o.Home, Kind: at.entry.Kind, Value: at.fingerprint}
 		}
 	}
 }

@@ -21,6 +21,7 @@ type queuedCall struct {
 	number  uint64    // arrival order, which is also the order in a queue
 	attempt uint8     // of the next proposal
 	ready   time.Time // the earliest time for the next run; zero means at once
+	queue   *keyQueue // the last one that it has joined; guarded by the mutex of the Scheduler
 	state   atomic.Uint32
 	answer  chan rpc.Outcome // capacity 1
 	// callback replaces answer when no goroutine waits for the call. calledBack ensures that it runs
@@ -68,15 +69,6 @@ func (q *queuedCall) finish(out rpc.Outcome) {
 	}
 }
 
-// command returns the next attempt of the call's command. All attempts share one identity, so at most
-// one takes effect.
-func (q *queuedCall) command(ops []space.Op) space.Command {
-	return space.Command{
-		History: q.call.History, Session: q.call.Session, Sequence: q.call.Sequence, Acked: q.call.Acked,
-		Deadline: q.call.Deadline, Attempt: q.attempt, Ops: ops,
-	}
-}
-
 // nextAttempt advances the attempt number after an abort. It returns false if no attempts are left.
 // kept means that the reply was recorded for an earlier sending of the call, which reached a higher
 // attempt. The number is then doubled to catch up quickly.
@@ -92,12 +84,23 @@ func (q *queuedCall) nextAttempt(kept bool) bool {
 	return true
 }
 
-// keyQueue holds the calls that wait for one key, in arrival order. It is a passive data structure,
-// guarded by the mutex of the Scheduler.
-type keyQueue struct {
+// queueKey is a key that calls contend for, in any space. The zero value is no key.
+type queueKey struct {
 	partition space.PartitionID
-	keys      [][]byte // in any space; several after queues have merged
-	calls     []*queuedCall
+	key       []byte
+}
+
+func keyOfOp(o *space.Op) queueKey { return queueKey{o.Home, o.Key} }
+
+func (q *queuedCall) routingKey() queueKey { return queueKey{q.call.Partition, q.call.Key} }
+
+// keyQueue holds the calls that wait for one key, in arrival order. They may have any homes in the group. It is a
+// passive data structure, guarded by the mutex of the Scheduler.
+type keyQueue struct {
+	first  queueKey   // the key for which it was opened; immutable
+	keys   []queueKey // several after queues have merged
+	opened uint64     // the number of its first call
+	calls  []*queuedCall
 	// last holds the writes of the latest proposed batch. A call that uses one of those entries joins
 	// this queue too.
 	last *writeOverlay
@@ -121,6 +124,7 @@ func byNumber(a, b *queuedCall) int { return cmp.Compare(a.number, b.number) }
 // join inserts a call in arrival order.
 func (kq *keyQueue) join(q *queuedCall) {
 	q.trace.Enqueue()
+	q.queue = kq
 	n := len(kq.calls)
 	if n > 0 && kq.calls[n-1].number > q.number {
 		n, _ = slices.BinarySearchFunc(kq.calls, q, byNumber)
@@ -174,7 +178,7 @@ func (kq *keyQueue) soonest(now time.Time) (time.Duration, bool) {
 
 // hasKey reports whether key is one of the queue's keys.
 func (kq *keyQueue) hasKey(key []byte) bool {
-	return slices.ContainsFunc(kq.keys, func(k []byte) bool { return bytes.Equal(k, key) })
+	return slices.ContainsFunc(kq.keys, func(k queueKey) bool { return bytes.Equal(k.key, key) })
 }
 
 // concerns reports whether a call that uses an entry must join this queue.
@@ -194,15 +198,18 @@ func (kq *keyQueue) disturbs(ops []space.Op) bool {
 	})
 }
 
-// absorb merges another queue into this one. Queues whose calls use the same entries would abort each
+// current returns the queue that has the calls of this one now.
+func (kq *keyQueue) current() *keyQueue {
+	for kq.mergedInto != nil {
+		kq = kq.mergedInto
+	}
+	return kq
+}
+
+// absorb takes over the calls of another queue. Queues whose calls use the same entries would abort each
 // other's batches if they ran side by side.
 func (kq *keyQueue) absorb(other *keyQueue) {
-	for _, key := range other.keys {
-		if !kq.hasKey(key) {
-			kq.keys = append(kq.keys, key)
-		}
-	}
 	kq.calls = append(kq.calls, other.calls...)
 	slices.SortFunc(kq.calls, byNumber)
-	other.calls, other.mergedInto, other.closed = nil, kq, true
+	other.calls, other.mergedInto = nil, kq
 }

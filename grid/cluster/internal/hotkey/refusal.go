@@ -1,6 +1,7 @@
 package hotkey
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -16,27 +17,64 @@ import (
 
 // pendingRefusal is an error that goes to the caller only if the reads behind it are still valid.
 type pendingRefusal struct {
-	err    error
-	checks []space.Op
-	since  space.Seq // the last change of the partition before the handler began
+	err   error
+	reads ReadSet
 }
 
 // ReadSet is what a handler read before it returned an error.
 type ReadSet struct {
-	since    space.Seq
-	checks   []space.Op
-	decision retryDecision // set by Validate
+	home   Partition
+	checks []space.Op // sorted by partition
+	// since and sinceOthers are those of the View.
+	since       space.Seq
+	sinceOthers map[space.PartitionID]space.Seq
+	decision    retryDecision // set by Validate
 }
 
-// Validate checks the reads against p and records the result. No command may be applied meanwhile.
-func (r *ReadSet) Validate(p Partition) {
-	switch failed, code := p.Recheck(r.since, r.checks); code {
+// refusal returns the refusal of the view's run, with a copy of the checks among ops. It overwrites ops.
+func (v *View) refusal(err error, ops []space.Op) *pendingRefusal {
+	reads := ReadSet{home: v.p, checks: slices.Clone(checks(ops)), since: v.since, sinceOthers: v.sinceOthers}
+	slices.SortStableFunc(reads.checks, func(a, b space.Op) int { return cmp.Compare(a.Home, b.Home) })
+	return &pendingRefusal{err, reads}
+}
+
+// Validate checks the reads of all partitions against one state of the replica, and records the result. No command may
+// be applied meanwhile. It returns false if the home has left the replica.
+func (r *ReadSet) Validate(replica Replica) bool {
+	if replica.Partition(r.home.ID()) != r.home {
+		return false
+	}
+	r.decision = retryDecision{final: true}
+	for rest := r.checks; len(rest) > 0 && r.decision.final; {
+		n := 1
+		for n < len(rest) && rest[n].Home == rest[0].Home {
+			n++
+		}
+		r.decision, rest = r.validateIn(replica.Partition(rest[0].Home), rest[:n]), rest[n:]
+	}
+	return true
+}
+
+// validateIn validates the checks of one partition, which is nil if it has left.
+func (r *ReadSet) validateIn(p Partition, checks []space.Op) retryDecision {
+	if p == nil {
+		return retryDecision{}
+	}
+	since := r.since
+	if p != r.home {
+		since = r.sinceOthers[p.ID()] // without one, all of the changelog counts
+	}
+	if len(checks) == 1 && (len(r.checks) > 1 || p != r.home) {
+		// Recheck accepts a single read at any version, which is right only for the only read of a run.
+		checks = []space.Op{checks[0], checks[0]}
+	}
+	switch failed, code := p.Recheck(since, checks); code {
 	case space.OK:
-		r.decision = retryDecision{final: true}
+		return retryDecision{final: true}
 	case space.CodeLocked:
-		r.decision = retryDecision{locked: true}
+		return retryDecision{locked: true}
 	default:
-		r.decision = retryDecision{conflictKey: r.checks[failed].Key}
+		return retryDecision{met: keyOfOp(&checks[failed])}
 	}
 }
 
@@ -55,13 +93,13 @@ func malformedCommand(err error) bool {
 }
 
 // refuseAlone validates and confirms the refusal of a call that is in no queue.
-func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, p Partition, r *pendingRefusal) (rpc.Outcome, retryDecision) {
+func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, r *pendingRefusal) (rpc.Outcome, retryDecision) {
 	v := retryDecision{final: true}
 	var err error
-	if len(r.checks) > 0 {
-		var set ReadSet
-		if set, err = l.Validate(ctx, p, ReadSet{since: r.since, checks: r.checks}); err == nil {
-			v = set.decision
+	if len(r.reads.checks) > 0 {
+		sets := []ReadSet{r.reads}
+		if err = l.Validate(ctx, sets); err == nil {
+			v = sets[0].decision
 		}
 	}
 	if err == nil && v.final {
@@ -72,15 +110,13 @@ func (sc *Scheduler) refuseAlone(ctx context.Context, l Leader, p Partition, r *
 	return rpc.Outcome{Err: err}, v
 }
 
-// deferRefusal returns the result of callBatch.serve for a refusal. It copies the checks, which are
-// still in the batch's scratch buffer. A speculative refusal has read state that is not applied yet.
-// It cannot be validated in memory, so its call is evicted and runs again alone.
+// deferRefusal returns the result of callBatch.serve for a refusal. A speculative refusal has read
+// state that is not applied yet. It cannot be validated in memory, so its call is evicted and runs again alone.
 func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s executedCall, some bool) {
 	if speculative {
 		q.finish(rpc.Outcome{Err: errEvicted})
 		return s, false
 	}
-	r.checks = slices.Clone(checks(r.checks))
 	return executedCall{q: q, refused: r}, true
 }
 
@@ -92,9 +128,9 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 	}
 	sets := make([]ReadSet, len(refused))
 	for i, s := range refused {
-		sets[i] = ReadSet{since: s.refused.since, checks: s.refused.checks}
+		sets[i] = s.refused.reads
 	}
-	err := r.queue.l.ValidateAll(r.sc.ctx, r.p, sets)
+	err := r.queue.l.Validate(r.sc.ctx, sets)
 	valid = refused[:0]
 	for i, s := range refused {
 		switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"sync"
@@ -22,6 +23,8 @@ const (
 	// maxYield limits how long other writers wait for an urgent queue. A batch is normally applied in
 	// a fraction of this time.
 	maxYield = HandlerTime
+	// maxQueueKeys limits the keys that a queue adds because its calls have lost conflicts at them.
+	maxQueueKeys = 256
 )
 
 // errEvicted tells a call that its queue has continued without it, so it must run alone.
@@ -32,6 +35,9 @@ var errEvicted = errors.New("cluster: the call was evicted from its queue")
 type Scheduler struct {
 	ctx context.Context //nolint:containedctx // ends when the replica closes
 	cfg Config
+	// session and a call's number name its commit in several partitions. Changes show that name, so it must not be
+	// the caller's session, which is a secret.
+	session space.SessionID
 
 	arrivals atomic.Uint64 // calls so far
 	count    atomic.Int32  // open queues; at 0, calls skip the mutex
@@ -42,12 +48,14 @@ type Scheduler struct {
 
 	mu struct {
 		sync.Mutex
-		by map[space.PartitionID][]*keyQueue // oldest first
+		by map[space.PartitionID][]*keyQueue // by the partitions of their keys; oldest first
 	}
 }
 
 // NewScheduler returns a scheduler without queues. ctx must end when the replica closes.
-func NewScheduler(ctx context.Context, cfg Config) *Scheduler { return &Scheduler{ctx: ctx, cfg: cfg} }
+func NewScheduler(ctx context.Context, cfg Config) *Scheduler {
+	return &Scheduler{ctx: ctx, cfg: cfg, session: space.SessionID(rand.Uint64() | 1)}
+}
 
 // Urgent reports whether any queue has priority over other writers. A write that does not call
 // [Scheduler.Yield] must not proceed then.
@@ -75,32 +83,35 @@ func (sc *Scheduler) Queues(p space.PartitionID) []QueueStats {
 	return stats
 }
 
-// queueKeyFor returns the key of the queue that a call with these operations must join, or nil if no
-// queue uses its entries.
-func (sc *Scheduler) queueKeyFor(l Leader, p space.PartitionID, ops []space.Op) []byte {
+// queueKeyFor returns the key of the queue that a call with these operations must join, if a queue uses its entries.
+func (sc *Scheduler) queueKeyFor(l Leader, ops []space.Op) queueKey {
 	if sc.count.Load() == 0 {
-		return nil
+		return queueKey{}
 	}
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for _, kq := range sc.mu.by[p] {
-		for i := range ops {
-			if kq.l == l && len(ops[i].Key) > 0 && kq.concerns(ops[i].Space, ops[i].Key) {
-				return kq.keys[0]
+	for i := range ops {
+		if o := &ops[i]; len(o.Key) > 0 {
+			if kq := sc.findLocked(l, o.Home, func(kq *keyQueue) bool { return kq.concerns(o.Space, o.Key) }); kq != nil {
+				return kq.first
 			}
 		}
 	}
-	return nil
+	return queueKey{}
 }
 
 // exists reports whether a key has a queue.
-func (sc *Scheduler) exists(l Leader, p space.PartitionID, key []byte) bool {
+func (sc *Scheduler) exists(l Leader, k queueKey) bool {
 	if sc.count.Load() == 0 {
 		return false
 	}
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	return sc.findLocked(l, p, func(kq *keyQueue) bool { return kq.hasKey(key) }) != nil
+	return sc.queueOfLocked(l, k) != nil
+}
+
+func (sc *Scheduler) queueOfLocked(l Leader, k queueKey) *keyQueue {
+	return sc.findLocked(l, k.partition, func(kq *keyQueue) bool { return kq.hasKey(k.key) })
 }
 
 func (sc *Scheduler) findLocked(l Leader, p space.PartitionID, is func(*keyQueue) bool) *keyQueue {
@@ -114,8 +125,8 @@ func (sc *Scheduler) findLocked(l Leader, p space.PartitionID, is func(*keyQueue
 
 // waitInQueue queues a call at a key and blocks until it is answered, its context ends or the
 // leadership ends. It fails with errEvicted if the call must run alone.
-func (sc *Scheduler) waitInQueue(l Leader, p space.PartitionID, key []byte, q *queuedCall) ([]byte, error) {
-	if err := sc.join(l, p, key, q); err != nil {
+func (sc *Scheduler) waitInQueue(l Leader, k queueKey, q *queuedCall) ([]byte, error) {
+	if err := sc.join(l, k, q); err != nil {
 		return nil, err
 	}
 	select {
@@ -123,7 +134,7 @@ func (sc *Scheduler) waitInQueue(l Leader, p space.PartitionID, key []byte, q *q
 		return out.Reply, out.Err
 	case <-q.ctx.Done():
 	}
-	sc.leave(p, q)
+	sc.leave(q)
 	maybe := q.abandon()
 	select {
 	case out := <-q.answer:
@@ -144,19 +155,17 @@ func leftQueueError(q *queuedCall) error {
 }
 
 // join adds a call to the queue of a key. It creates the queue and its goroutine if needed.
-func (sc *Scheduler) join(l Leader, p space.PartitionID, key []byte, q *queuedCall) error {
+func (sc *Scheduler) join(l Leader, k queueKey, q *queuedCall) error {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	if !l.Serving() {
 		return &rpc.NotLeaderError{Group: sc.cfg.Group} // Release may have run already and would miss the call
 	}
-	kq := sc.findLocked(l, p, func(kq *keyQueue) bool { return kq.hasKey(key) })
+	kq := sc.queueOfLocked(l, k)
 	if kq == nil {
-		kq = &keyQueue{partition: p, keys: [][]byte{slices.Clone(key)}, l: l, wake: make(chan struct{}, 1)}
-		if sc.mu.by == nil {
-			sc.mu.by = map[space.PartitionID][]*keyQueue{}
-		}
-		sc.mu.by[p] = append(sc.mu.by[p], kq)
+		kq = &keyQueue{opened: q.number, l: l, wake: make(chan struct{}, 1)}
+		sc.addKeyLocked(kq, k)
+		kq.first = kq.keys[0]
 		sc.count.Add(1)
 		go sc.serveQueue(kq)
 	}
@@ -168,15 +177,22 @@ func (sc *Scheduler) join(l Leader, p space.PartitionID, key []byte, q *queuedCa
 	return nil
 }
 
+// addKeyLocked makes a queue that of one more key.
+func (sc *Scheduler) addKeyLocked(kq *keyQueue, k queueKey) {
+	kq.keys = append(kq.keys, queueKey{k.partition, slices.Clone(k.key)})
+	if sc.mu.by == nil {
+		sc.mu.by = map[space.PartitionID][]*keyQueue{}
+	}
+	if !slices.Contains(sc.mu.by[k.partition], kq) {
+		sc.mu.by[k.partition] = append(sc.mu.by[k.partition], kq)
+	}
+}
+
 // leave removes a call from its queue, if it is in one.
-func (sc *Scheduler) leave(p space.PartitionID, q *queuedCall) {
+func (sc *Scheduler) leave(q *queuedCall) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for _, kq := range sc.mu.by[p] {
-		if kq.leave(q) {
-			return
-		}
-	}
+	q.queue.current().leave(q)
 }
 
 // next removes and returns the first call of a queue that is ready, or nil.
@@ -187,44 +203,52 @@ func (sc *Scheduler) next(kq *keyQueue, now time.Time) *queuedCall {
 }
 
 // requeue returns a call that had no effect to its original position in the queue. met is the key at
-// which it lost a conflict. If that key has a queue of its own, the younger queue is merged into the
-// older one.
-func (sc *Scheduler) requeue(kq *keyQueue, q *queuedCall, met []byte) {
+// which it lost a conflict, if it did.
+func (sc *Scheduler) requeue(kq *keyQueue, q *queuedCall, met queueKey) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for kq.mergedInto != nil {
-		kq = kq.mergedInto
-	}
-	if kq.closed {
+	if kq = kq.current(); kq.closed {
 		q.finish(rpc.Outcome{Err: errEvicted}) // running alone, the call finds out whether this replica still leads
 		return
 	}
-	if len(met) > 0 && !kq.hasKey(met) {
-		other := sc.findLocked(kq.l, kq.partition, func(x *keyQueue) bool { return x != kq && x.hasKey(met) })
-		if other != nil {
-			all := sc.mu.by[kq.partition]
-			if slices.Index(all, other) < slices.Index(all, kq) {
-				kq, other = other, kq
-			}
-			kq.absorb(other)
-			sc.removeLocked(other)
+	if len(met.key) > 0 && !kq.hasKey(met.key) {
+		switch other := sc.queueOfLocked(kq.l, met); {
+		case other != nil:
+			kq = sc.mergeLocked(kq, other)
+		case met.partition != q.call.Partition && len(kq.keys) < maxQueueKeys:
+			// The queues of several routing keys may all write this entry. The next one that loses here finds this queue.
+			sc.addKeyLocked(kq, met)
 		}
 	}
 	kq.join(q)
 	wake.Signal(kq.wake)
 }
 
+// mergeLocked merges the younger of two queues into the older one, and returns that.
+func (sc *Scheduler) mergeLocked(kq, other *keyQueue) *keyQueue {
+	if other.opened < kq.opened {
+		kq, other = other, kq
+	}
+	sc.removeLocked(other)
+	for _, k := range other.keys {
+		sc.addKeyLocked(kq, k)
+	}
+	kq.absorb(other)
+	return kq
+}
+
 func (sc *Scheduler) removeLocked(kq *keyQueue) {
+	if !kq.closed {
+		sc.count.Add(-1)
+	}
 	kq.closed = true
 	sc.clearUrgentLocked(kq)
-	all := sc.mu.by[kq.partition]
-	if i := slices.Index(all, kq); i >= 0 {
-		if all = slices.Delete(all, i, i+1); len(all) == 0 {
-			delete(sc.mu.by, kq.partition)
+	for _, k := range kq.keys {
+		if all := slices.DeleteFunc(sc.mu.by[k.partition], func(x *keyQueue) bool { return x == kq }); len(all) == 0 {
+			delete(sc.mu.by, k.partition)
 		} else {
-			sc.mu.by[kq.partition] = all
+			sc.mu.by[k.partition] = all
 		}
-		sc.count.Add(-1)
 	}
 	wake.Signal(kq.wake)
 }
@@ -289,9 +313,7 @@ func (sc *Scheduler) Yield(ctx context.Context, p space.PartitionID, ops []space
 func (sc *Scheduler) recordWrites(kq *keyQueue, x *writeOverlay, calls int) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	for kq.mergedInto != nil {
-		kq = kq.mergedInto
-	}
+	kq = kq.current()
 	kq.last, kq.lingers = x, calls > 1
 }
 

@@ -27,13 +27,17 @@ func (sc *Scheduler) newCall(ctx context.Context, call *rpc.Invocation) *queuedC
 	return &x.queuedCall
 }
 
-// attempt runs the handler of a call once.
-func (sc *Scheduler) attempt(q *queuedCall, v *View) ([]space.Op, error) {
+// attempt runs the handler of a call once. The operations have their partitions in Home.
+func (sc *Scheduler) attempt(q *queuedCall, v *View) (ops []space.Op, err error) {
 	if q.trace == nil {
-		return sc.cfg.Invoke(q.ctx, q.call, v)
+		ops, err = sc.cfg.Invoke(q.ctx, q.call, v)
+	} else {
+		ops, err = sc.cfg.Invoke(q.trace.BeginAttempt(q.ctx), q.call, v)
+		q.trace.EndAttempt(rpc.ErrorType(err))
 	}
-	ops, err := sc.cfg.Invoke(q.trace.BeginAttempt(q.ctx), q.call, v)
-	q.trace.EndAttempt(rpc.ErrorType(err))
+	for i := 0; !v.spans && i < len(ops); i++ {
+		ops[i].Home = q.call.Partition
+	}
 	return ops, err
 }
 

@@ -1,0 +1,224 @@
+package processingunit_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// ticketOrder has a key that is unrelated to its customer and to its show.
+type ticketOrder struct {
+	ID       string `grid:"id,key"`
+	Customer string `grid:"customer,index"`
+}
+
+type ticketRequest struct {
+	Show     string `grid:"show,routing"`
+	Customer string `grid:"customer"`
+	ID       string `grid:"id"`
+}
+
+var buyTicket = processingunit.Method[ticketRequest, int]{Unit: "tickets", Name: "buy"}
+
+// A method's query finds the matches of all partitions, and no concurrent call can add one unseen. So a limit on a
+// customer's orders holds, although the calls have different routing keys.
+func TestAMethodSearchesAllPartitions(t *testing.T) {
+	const limit, customers, tries = 3, 4, 8
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("tickets")
+			orders := processingunit.Space[ticketOrder](u, "orders")
+			buyTicket.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) (int, error) {
+				have, err := orders.In(tx).Query(grid.Template{"customer": r.Customer})
+				if err != nil || len(have) >= limit {
+					return 0, errors.Join(err, errEnough)
+				}
+				return len(have), orders.In(tx).Write(ticketOrder{ID: r.ID, Customer: r.Customer})
+			})
+			return u
+		})
+		g := c.Dial()
+		var wg sync.WaitGroup
+		var seen [customers][limit]atomic.Int32
+		for i := range customers * tries {
+			wg.Go(func() {
+				r := ticketRequest{Show: fmt.Sprint("show", i), Customer: fmt.Sprint(i % customers), ID: fmt.Sprint("order", i)}
+				if had, err := buyTicket.Call(t.Context(), g, r); err == nil {
+					seen[i%customers][had].Add(1)
+				} else if !errors.Is(err, errEnough) {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		for customer := range seen {
+			for had := range limit {
+				if n := seen[customer][had].Load(); n != 1 {
+					t.Errorf("%d calls of customer %d have found %d orders, want 1", n, customer, had)
+				}
+			}
+		}
+		if n := must(must(grid.OpenSpace[ticketOrder](t.Context(), g, "orders")).Count(t.Context(), nil)); n != customers*limit {
+			t.Errorf("%d orders, want %d", n, customers*limit)
+		}
+	})
+}
+
+// AllowPartialQuery confines a search to the request's partition, also in a call that uses other groups. A method that
+// was added with HandleAcross ignores it.
+func TestAllowPartialQuery(t *testing.T) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters, others := processingunit.Space[counter](u, "counters"), processingunit.Space[counter](u, "others")
+			serve := func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				for _, name := range r.Rest {
+					must(0, ignoreDiscarded(others.In(tx).Write(counter{Name: name})))
+				}
+				if r.Limit > 0 {
+					tx.AllowPartialQuery("counters")
+				}
+				found, err := counters.In(tx).Query(nil)
+				return len(found), err
+			}
+			addOne.Handle(u, serve)
+			checkout.HandleAcross(u, serve)
+			return u
+		})
+		g, ctx, many := c.Dial(), t.Context(), []string{"a", "b", "c", "d", "e", "f", "g", "h"}
+		must(openAudited(t, g).Write(ctx, counter{Name: keyElsewhere(g, leftKey)}))
+		got := [...]int{
+			must(addOne.Call(ctx, g, cart{First: leftKey})), must(addOne.Call(ctx, g, cart{First: leftKey, Limit: 1})),
+			must(addOne.Call(ctx, g, cart{First: leftKey, Limit: 1, Rest: many})), must(checkout.Call(ctx, g, cart{First: leftKey, Limit: 1})),
+		}
+		whole := int(must(counters(t, g, "counters").Count(ctx, nil)))
+		home := 0
+		for _, key := range visibleKeys(ctx, g, "counters") {
+			if space.PartitionOf([]byte(key), g.Partitions()) == space.PartitionOf([]byte(leftKey), g.Partitions()) {
+				home++
+			}
+		}
+		if home >= whole {
+			t.Fatalf("all %d entries are in one partition", whole)
+		}
+		if want := [...]int{whole, home, home, whole}; got != want {
+			t.Errorf("the queries have found %v entries, want %v", got, want)
+		}
+	})
+}
+
+// ignoreDiscarded drops the error that ends a run which has met another group.
+func ignoreDiscarded(err error) error {
+	if errors.Is(err, grid.ErrUnavailable) {
+		return nil
+	}
+	return err
+}
+
+// In one group a call is one command, whatever it touches: it leaves no deduplication record. The calls for a hot key run
+// once or twice each, also if that key is not their routing key.
+func TestCallsForAHotKeyShareCommits(t *testing.T) {
+	const callers, each = 60, 10
+	for name, request := range map[string]func(caller, n int) cart{
+		"routed by it":  func(caller, n int) cart { return cart{First: "hot", Order: fmt.Sprint("order", caller, "-", n)} },
+		"own keys":      func(caller, _ int) cart { return cart{First: fmt.Sprint("cart", caller), Rest: []string{"hot"}} },
+		"two hot items": func(caller, _ int) cart { return cart{First: fmt.Sprint("item", caller%2), Rest: []string{"hot"}} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+				var runs cartRuns
+				runs.deploy(t, c, 0, 1, 2)
+				g := c.Dial()
+				var wg sync.WaitGroup
+				for i := range callers {
+					wg.Go(func() {
+						for n := range each {
+							if _, err := addOne.Call(t.Context(), g, request(i, n)); err != nil {
+								t.Error(err)
+							}
+						}
+					})
+				}
+				wg.Wait()
+				wantCounts(t, g, map[string]int{"hot": callers * each})
+				if runs.sum() > 4*callers*each {
+					t.Errorf("%d runs for %d calls", runs.sum(), callers*each)
+				}
+				if _, err := g.Describe(t.Context(), access.AnswerSpace); !errors.Is(err, grid.ErrNoSpace) {
+					t.Errorf("there is a space of deduplication records: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// A refusal rests on reads that held together, in all partitions. The handler reads two entries whose sum is constant,
+// with a pause in which transfers commit.
+func TestARefusalRestsOnOneState(t *testing.T) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		far := keyElsewhere(c.Member(0), "near")
+		var torn atomic.Int32
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters := processingunit.Space[counter](u, "counters")
+			addOne.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) { return r.run(tx, counters) })
+			checkout.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				first, err := counters.In(tx).Read(r.Rest[0])
+				time.Sleep(3 * time.Millisecond)
+				second, other := counters.In(tx).Read(r.Rest[1])
+				if err = errors.Join(err, other); err == nil && first.N != second.N {
+					torn.Add(1)
+					return 0, processingunit.Refuse("%d and %d", first.N, second.N)
+				}
+				return 0, errors.Join(err, errEnough)
+			})
+			return u
+		})
+		g, ctx, both := c.Dial(), t.Context(), cart{First: "near", Rest: []string{far}}
+		must(addOne.Call(ctx, g, both))
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for range 40 {
+				must(addOne.Call(ctx, g, both))
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+		for _, r := range []cart{{First: "near", Rest: []string{"near", far}}, {First: "near", Rest: []string{far, "near"}}, {First: "third", Rest: []string{far, "near"}}} {
+			for range 10 {
+				if _, err := checkout.Call(ctx, g, r); !errors.Is(err, errEnough) {
+					t.Errorf("%+v: %v", r, err)
+				}
+			}
+		}
+		if wg.Wait(); torn.Load() == 0 {
+			t.Error("no run has seen a torn state")
+		}
+	})
+}
+
+// An entry in another partition expires by that partition's clock, and a change keeps its lease.
+func TestLeasesInOtherPartitions(t *testing.T) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(carts)
+		g, ctx := c.Dial(), t.Context()
+		far, all := keyElsewhere(g, "near"), counters(t, g, "counters")
+		must(all.Change(ctx, far, grid.OrCreate(), grid.Add("n", 10)))
+		must(all.Renew(ctx, far, 2*time.Second))
+		must(addOne.Call(ctx, g, cart{First: "near", Rest: []string{far}}))
+		wantCounts(t, g, map[string]int{far: 11})
+		time.Sleep(2 * time.Second)
+		must(addOne.Call(ctx, g, cart{First: "near", Rest: []string{far}}))
+		wantCounts(t, g, map[string]int{"near": 2, far: 1})
+	})
+}
