@@ -102,12 +102,24 @@ func (v *partView) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 
 // query returns the matches in the snapshot, or only the first if one is set.
 func (v *partView) query(ctx context.Context, def *space.Definition, template, condition []byte, one bool) (found []Entry, err error) {
-	filter, err := space.NewFilter(template, condition)
+	if len(template)+len(condition) == 0 && !one {
+		found = make([]Entry, 0, v.snapshot.Count(def.ID))
+	}
+	err = v.scan(ctx, def, template, condition, func(e space.Entry) bool {
+		found = append(found, entryOf(e))
+		return !one
+	})
 	if err != nil {
 		return nil, err
 	}
-	if filter.All() && !one {
-		found = make([]Entry, 0, v.snapshot.Count(def.ID))
+	return found, nil
+}
+
+// scan calls each for the matches in the snapshot, until that returns false.
+func (v *partView) scan(ctx context.Context, def *space.Definition, template, condition []byte, each func(space.Entry) bool) error {
+	filter, err := space.NewFilter(template, condition)
+	if err != nil {
+		return err
 	}
 	seen := 0
 	code := v.snapshot.Scan(def.ID, func(e space.Entry) bool {
@@ -115,19 +127,12 @@ func (v *partView) query(ctx context.Context, def *space.Definition, template, c
 			v.refused = partError(ctx)
 			return false
 		}
-		if !filter.Matches(e.Kind, e.Value) {
-			return true
-		}
-		found = append(found, entryOf(e))
-		return !one
+		return !filter.Matches(e.Kind, e.Value) || each(e)
 	})
 	if code != space.OK {
 		v.refuse(code, fmt.Sprintf("space %q", def.Name))
 	}
-	if v.refused != nil {
-		return nil, v.refused
-	}
-	return found, nil
+	return v.refused
 }
 
 func (v *partView) refuse(code space.Code, what string) {

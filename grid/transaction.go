@@ -125,6 +125,7 @@ type txQuery struct {
 	space     space.ID
 	template  []byte
 	condition []byte
+	bound     []byte // where an ordered result ends; nil if all matches count
 	seq       space.Seq
 }
 

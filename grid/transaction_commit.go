@@ -81,7 +81,7 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 
 // check returns the operation that fails if the search has new matches.
 func (q *txQuery) check() space.Op {
-	return space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Match: q.seq}
+	return space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Value: q.bound, Match: q.seq}
 }
 
 // acks reports whether the transaction acknowledges a claim on the entry.

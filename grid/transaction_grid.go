@@ -124,21 +124,33 @@ func (s *gridSource) search(def *space.Definition, q txQuery, one bool) ([]Entry
 	return s.tx.matches(q, stored, queries, one)
 }
 
+// awaitSearch waits for the run's turn, and until the transactions before it have committed, since a search cannot see
+// their writes earlier.
+func (s *gridSource) awaitSearch() error {
+	if err := s.queue.AwaitTurn(s.tx.ctx, nil); err != nil {
+		return err
+	}
+	return s.queueError(s.queue.AwaitCommitted(s.tx.ctx))
+}
+
+// searchedGroups returns the partitions that a search visits, by group.
+func (s *gridSource) searchedGroups(def *space.Definition, q *txQuery) [][]space.PartitionID {
+	if p, ok := s.g.handle.Routed(def, q.template, q.condition); ok {
+		return [][]space.PartitionID{{p}}
+	}
+	if s.tx.searchesHomeOnly(def) {
+		return [][]space.PartitionID{{s.tx.handler.call.Partition}}
+	}
+	return s.g.router.Groups()
+}
+
 // searchLeaders collects up to limit stored matches from the partitions that can hold any. It also returns
 // the queries that the commit must validate if the caller relies on having all matches.
 func (s *gridSource) searchLeaders(def *space.Definition, q txQuery, limit int) (entries []space.Entry, queries []txQuery, err error) {
-	if err := s.queue.AwaitTurn(s.tx.ctx, nil); err != nil {
+	if err := s.awaitSearch(); err != nil {
 		return nil, nil, err
 	}
-	if err := s.queue.AwaitCommitted(s.tx.ctx); err != nil {
-		return nil, nil, s.queueError(err)
-	}
-	groups := s.g.router.Groups()
-	if p, ok := s.g.handle.Routed(def, q.template, q.condition); ok {
-		groups = [][]space.PartitionID{{p}}
-	} else if s.tx.searchesHomeOnly(def) {
-		groups = [][]space.PartitionID{{s.tx.handler.call.Partition}}
-	}
+	groups := s.searchedGroups(def, &q)
 	type part struct {
 		entries []space.Entry
 		queries []txQuery

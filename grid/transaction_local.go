@@ -34,6 +34,10 @@ type leaderView interface {
 	// Search returns at most limit matches. If it returns fewer, they are all the matches as of change
 	// seq.
 	Search(in space.PartitionID, id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
+	// Rank answers a Match that has a Sort, whose limit it may raise. Entries that are Overwritten do not count.
+	Rank(q rpc.Match) (rpc.Matched, error)
+	// Overwritten reports whether a call before this one has changed an entry, and not committed yet.
+	Overwritten(id space.ID, key []byte) bool
 	// Room returns an empty slice to which the operations of the run may be appended.
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
@@ -174,16 +178,21 @@ func (s *groupSource) search(def *space.Definition, q txQuery, one bool) ([]Entr
 	for _, q.partition = range partitions {
 		var found []space.Entry
 		if found, q.seq, err = s.view.Search(q.partition, def.ID, q.template, q.condition, limit-len(stored)); err != nil {
-			if _, refused := errors.AsType[*space.Error](err); !refused {
-				s.tx.broken = err
-			}
-			return nil, s.tx.failed(err)
+			return nil, s.searchFailed(err)
 		}
 		if stored, queries = append(stored, found...), append(queries, q); len(stored) >= limit {
 			break
 		}
 	}
 	return s.tx.matches(q, stored, queries, one)
+}
+
+// searchFailed discards the run, unless a partition has refused the search.
+func (s *groupSource) searchFailed(err error) error {
+	if _, refused := errors.AsType[*space.Error](err); !refused {
+		s.tx.broken = err
+	}
+	return s.tx.failed(err)
 }
 
 // searched returns the partitions that a search visits, in order. One match is looked for in the home first, which may

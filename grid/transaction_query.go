@@ -12,7 +12,7 @@ import (
 //
 // Query searches all partitions, which all take part in the commit. A template that fixes the space's
 // routing field limits it to one partition, which is much cheaper. A result with more entries than a
-// transaction may touch is ErrTooLarge. A part of a scatter searches only its own partition.
+// transaction may touch is ErrTooLarge: see [Tx.QueryWith] for the first few. A part of a scatter searches only its own partition.
 //
 // In a space whose rows are loaded on a miss, Query finds only the entries in memory: see
 // [Tx.AllowMemoryOnlyQuery].

@@ -24,6 +24,8 @@ type txSource interface {
 	fetch(x *txEntry, versioned bool) error
 	// search returns the matches of q, including the transaction's own writes. If one is set, it may stop at the first.
 	search(def *space.Definition, q txQuery, one bool) ([]Entry, error)
+	// searchSorted returns the first matches of q in its order, including the transaction's own writes.
+	searchSorted(q *sortedTxQuery) ([]Entry, error)
 	// commit passes the read set and, if writes is set, the buffered writes to whoever validates and applies them.
 	commit(writes bool) error
 

@@ -115,7 +115,10 @@ func (v TxSpace[T]) Query(f Filter) ([]T, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return nil, err
 	}
-	es, err := v.tx.query(&v.s.typed, v.s.bound(f), false)
+	return v.decodedAll(v.tx.query(&v.s.typed, v.s.bound(f), false))
+}
+
+func (v TxSpace[T]) decodedAll(es []Entry, err error) ([]T, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -159,3 +159,7 @@ func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q Match,
 	more, err = x.h.match(ctx, x.l, &q, id, group.MaxFoundBytes, &m)
 	return m, more, err
 }
+
+func (x *hotKeyLeader) Rank(ctx context.Context, q Match) (Matched, error) {
+	return x.h.rankUnexpired(ctx, x.l, &q)
+}

@@ -6,9 +6,18 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// matchSorted answers a Match that has a Sort. If l is not nil and a result has expired by the leader's
-// clock, it commits the expiry as match does, once for each partition, and searches again.
+// matchSorted answers a Match that has a Sort.
 func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match) (Matched, error) {
+	m, err := h.rankUnexpired(ctx, l, q)
+	if err != nil {
+		return Matched{}, err
+	}
+	return m, h.confirm(ctx, l)
+}
+
+// rankUnexpired is rank. If l is not nil and a result has expired by the leader's clock, it commits the expiry as
+// match does, once for each partition, and searches again.
+func (h *groupReplica) rankUnexpired(ctx context.Context, l *leadership, q *Match) (Matched, error) {
 	state := h.n.Cluster.State()
 	ticked := map[space.PartitionID]bool{}
 	for {
@@ -27,7 +36,7 @@ func (h *groupReplica) matchSorted(ctx context.Context, l *leadership, q *Match)
 			}
 		}
 		if len(ticked) == before {
-			return m, h.confirm(ctx, l)
+			return m, nil
 		}
 	}
 }
@@ -40,6 +49,7 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 	}
 	pacer := newSearchPacer(h.n.monitor.Admission, q)
 	defer pacer.slice.End()
+	seqs := make([]space.Seq, 0, len(q.Partitions))
 	for _, id := range q.Partitions {
 		if err := pacer.step(ctx); err != nil {
 			return Matched{}, err
@@ -52,7 +62,7 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 			case q.Whole && p.ArchivesSpace(q.Space):
 				code = space.CodeArchived
 			default:
-				code = p.Rank(ranking, q.Space, q.Template, q.Predicate, q.AllowScan)
+				code, seqs = p.Rank(ranking, q.Space, q.Template, q.Predicate, q.AllowScan), append(seqs, p.Changelog().Last())
 			}
 		})
 		switch {
@@ -64,5 +74,5 @@ func (h *groupReplica) rank(ctx context.Context, q *Match) (Matched, error) {
 			return Matched{Code: code}, nil
 		}
 	}
-	return Matched{Entries: ranking.Entries(), Done: len(q.Partitions)}, nil
+	return Matched{Entries: ranking.Entries(), Done: len(q.Partitions), Seqs: seqs}, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
 )
 
 // defaultSortBytes bounds a page, so that it fits into one answer of a member.
@@ -76,18 +77,8 @@ func NewRanking(s Sort) (*Ranking, error) {
 
 // Add offers an entry, which must not have been added before. The ranking keeps its slices.
 func (r *Ranking) Add(e Entry) {
-	x := rankedEntry{Entry: e}
-	if r.sort.By != "" {
-		var ok bool
-		if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
-			return
-		}
-		if r.sort.Decimal {
-			r.key = append(r.key[:0], decimal.Key(r.key[:0], x.by)...)
-			x.by = r.key
-		}
-	}
-	if r.passed(&x) || r.full() && r.compare(&x, r.heap[0]) > 0 {
+	x, ranks := r.ranked(&e)
+	if !ranks || r.passed(&x) || r.full() && r.compare(&x, r.heap[0]) > 0 {
 		return
 	}
 	if r.sort.Decimal {
@@ -102,6 +93,44 @@ func (r *Ranking) Add(e Entry) {
 		r.heap[0], r.heap = r.heap[last], r.heap[:last]
 		siftDown(r.heap, later)
 	}
+}
+
+// ranked returns an entry with its sort value, which is valid until the next call, and false if it has none.
+func (r *Ranking) ranked(e *Entry) (x rankedEntry, ok bool) {
+	if x.Entry = *e; r.sort.By == "" {
+		return x, true
+	}
+	if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
+		return x, false
+	}
+	if r.sort.Decimal {
+		r.key = append(r.key[:0], decimal.Key(r.key[:0], x.by)...)
+		x.by = r.key
+	}
+	return x, true
+}
+
+// resultBound returns a ranking whose cursor is the last entry of the query that an OpCheckMatch validates. It is nil if
+// all matches count. ok is false if the bound is malformed.
+func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
+	if len(o.Value) == 0 || p.Level() < LevelMethods {
+		return nil, true
+	}
+	bound, ok := sortbound.Parse(o.Value)
+	if !ok {
+		return nil, false
+	}
+	r, err := NewRanking(Sort{By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, After: bound.Last, Limit: 1})
+	return r, err == nil
+}
+
+// withinBound reports whether a change leaves an entry at or before the cursor. A nil ranking has no bound.
+func (r *Ranking) withinBound(c *Change) bool {
+	if r == nil {
+		return true
+	}
+	x, ranks := r.ranked(&Entry{Key: c.Key, Kind: c.Kind, Value: c.Value, Order: c.Order})
+	return ranks && r.passed(&x)
 }
 
 // passed reports whether an entry is not after the cursor. The cursor's own entry counts whatever its order

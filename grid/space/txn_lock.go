@@ -64,7 +64,9 @@ func (p *Partition) guarded(sp *entries, kind Kind, value []byte) Code {
 }
 
 // prepareCheckMatch fails if a change after the given one made an entry match, or
-// if a prepared transaction is about to.
+// if a prepared transaction is about to. With a bound, a change counts only if it sorts before
+// the end of the query's result. Prepared writes and guards ignore the bound, since a new entry
+// has no order number before its commit.
 func (p *Partition) prepareCheckMatch(sp *entries, o *Op) Code {
 	f, code := p.filter(o.Template, o.Predicate)
 	switch {
@@ -78,9 +80,13 @@ func (p *Partition) prepareCheckMatch(sp *entries, o *Op) Code {
 	if p.prep.checked += int(p.seq - o.Match); p.prep.checked > maxCheckedTogether {
 		return CodeTooLarge
 	}
+	bound, ok := p.resultBound(o)
+	if !ok {
+		return CodeInvalid
+	}
 	id := sp.def.ID
 	conflict := p.log.any(o.Match, func(c *Change) bool {
-		return c.Space == id && (c.Op == Written || c.Op == Updated || c.Op == Released) && f.matches(c.Kind, c.Value)
+		return c.Space == id && (c.Op == Written || c.Op == Updated || c.Op == Released) && f.matches(c.Kind, c.Value) && bound.withinBound(c)
 	})
 	if conflict {
 		return CodeConflict

@@ -12,14 +12,14 @@ import (
 )
 
 // matchSorted is a scatter-gather top-k: it asks all groups concurrently for their first entries, and
-// keeps the first of those.
+// keeps the first of those. The answer has Seqs only if all members have sent theirs.
 func (r *Router) matchSorted(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.Matched, error) {
 	ranking, err := space.NewRanking(*q.Sort)
 	if err != nil {
 		return rpc.Matched{}, err
 	}
-	var mu sync.Mutex // guards ranking, code and err
-	code := space.OK
+	var mu sync.Mutex // guards ranking, seqs, code and err
+	code, seqs := space.OK, make(map[space.PartitionID]space.Seq, len(q.Partitions))
 	eachGroup(r, q.Partitions, func(p space.PartitionID) space.PartitionID { return p }, func(g control.GroupID, of []space.PartitionID) {
 		for part := q; len(of) > 0; {
 			part.Partitions = of
@@ -27,6 +27,9 @@ func (r *Router) matchSorted(ctx context.Context, level rpc.Level, q rpc.Match) 
 			mu.Lock()
 			for i := range m.Entries {
 				ranking.Add(m.Entries[i])
+			}
+			for i, seq := range m.Seqs[:min(len(m.Seqs), len(of))] {
+				seqs[of[i]] = seq
 			}
 			code, err = cmp.Or(code, m.Code), cmp.Or(err, failed)
 			mu.Unlock()
@@ -39,7 +42,11 @@ func (r *Router) matchSorted(ctx context.Context, level rpc.Level, q rpc.Match) 
 	if err != nil || code != space.OK {
 		return rpc.Matched{Code: code}, err
 	}
-	return rpc.Matched{Entries: ranking.Entries(), Done: len(q.Partitions)}, nil
+	all := rpc.Matched{Entries: ranking.Entries(), Done: len(q.Partitions)}
+	for i := 0; len(seqs) == len(q.Partitions) && i < len(q.Partitions); i++ {
+		all.Seqs = append(all.Seqs, seqs[q.Partitions[i]])
+	}
+	return all, nil
 }
 
 // askSorted sends one request. While partitions move, the answer may cover only the leading ones.

@@ -94,3 +94,7 @@ func (leaderOnlyReads) EnsureDefined(context.Context, Partition, space.ID) error
 func (leaderOnlyReads) Match(context.Context, space.PartitionID, rpc.Match, rpc.Matched) (rpc.Matched, bool, error) {
 	return rpc.Matched{}, false, errLeaderOnlyRead
 }
+
+func (leaderOnlyReads) Rank(context.Context, rpc.Match) (rpc.Matched, error) {
+	return rpc.Matched{}, errLeaderOnlyRead
+}

@@ -88,6 +88,8 @@ type viewReader interface {
 	EnsureDefined(ctx context.Context, p Partition, id space.ID) error
 	// Match returns m with one more page of matches, and reports whether there are more.
 	Match(ctx context.Context, id space.PartitionID, q rpc.Match, m rpc.Matched) (_ rpc.Matched, more bool, err error)
+	// Rank answers a Match that has a Sort.
+	Rank(ctx context.Context, q rpc.Match) (rpc.Matched, error)
 }
 
 // Partition is the part of [space.Partition] that this package reads. Values are compared to detect

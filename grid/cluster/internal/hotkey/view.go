@@ -2,6 +2,7 @@ package hotkey
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -224,3 +225,40 @@ func (v *View) Search(in space.PartitionID, id space.ID, template, condition []b
 	}
 	return found, m.Seqs[0], nil
 }
+
+// maxSkipped limits the uncommitted writes to a space over which an ordered search runs. Its command checks each one that
+// it has passed over, so a batch costs the square of their number.
+const maxSkipped = 256
+
+// Rank answers a Match that has a Sort. In a batch it raises the limit by the uncommitted writes, none of which
+// matches: the caller must read the entries for which Overwritten holds, and leave them out. If one does match, Rank
+// fails and the call starts the next batch.
+func (v *View) Rank(q rpc.Match) (rpc.Matched, error) {
+	v.q.searches.Store(true)
+	filter, err := v.sc.cfg.State().NewFilter(q.Space, q.Template, q.Predicate)
+	if err != nil {
+		return rpc.Matched{}, err
+	}
+	skipped := v.overlay.count(q.Space)
+	if skipped > maxSkipped || v.overlay.matches(q.Space, &filter) {
+		return rpc.Matched{}, errNextBatch
+	}
+	for _, id := range q.Partitions {
+		p := v.partition(id)
+		if p == nil {
+			return rpc.Matched{}, rpc.ErrOtherGroup
+		}
+		if err := v.l.EnsureDefined(v.ctx, p, q.Space); err != nil {
+			return rpc.Matched{}, err
+		}
+	}
+	q.Sort.Limit += skipped
+	m, err := v.l.Rank(v.ctx, q)
+	if _, moved := errors.AsType[*rpc.NotLeaderError](err); moved {
+		err = rpc.ErrOtherGroup
+	}
+	return m, err
+}
+
+// Overwritten reports whether an earlier call of the batch writes or removes an entry.
+func (v *View) Overwritten(id space.ID, key []byte) bool { return v.overlay.has(id, key) }
