@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 )
 
 // Open starts an embedded member and returns a handle to its grid. A single-member grid is ready
@@ -47,8 +48,9 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	if c.Tune != nil {
 		c.Tune(&node)
 	}
+	hooks := schedule.HooksIn(&c.Backups)
 	m, err := assembly.Open(ctx, assembly.Config{
-		Dir: c.Dir, AcceptLoss: c.AcceptLoss, Sinks: c.Sinks, Alarms: c.Alarms, Logger: c.Logger, OnFatal: c.OnFatal, Backups: c.Backups,
+		Dir: c.Dir, AcceptLoss: c.AcceptLoss, Sinks: c.Sinks, Alarms: c.Alarms, Logger: c.Logger, OnFatal: c.OnFatal, Backups: *hooks,
 	}, node)
 	if err != nil {
 		return nil, fmt.Errorf("grid: %w", err)
@@ -69,7 +71,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})
 	m.StartBackups(backups.Config{
-		Open: c.Backups.Open, OpenRestored: c.Backups.OpenRestored, Snapshots: g.snapshots, FlushSink: g.FlushSink, Wall: g.Wall, Logger: c.Logger,
+		Open: hooks.Open, OpenRestored: hooks.OpenRestored, Snapshots: g.snapshots, FlushSink: g.FlushSink, Wall: g.Wall, Logger: c.Logger,
 	})
 	if c.Expect <= 1 && len(c.Join) == 0 && !c.Early {
 		if err := g.Ready(ctx); err != nil {

@@ -29,7 +29,7 @@ type Config struct {
 	Alarms     datapump.AlarmLimits
 	Logger     *slog.Logger
 	OnFatal    func(error)
-	Backups    schedule.Hosting
+	Backups    schedule.Hooks
 }
 
 // Member is a node with its store and the pumps of its sinks.

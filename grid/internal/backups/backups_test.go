@@ -105,7 +105,7 @@ func newRig(t *testing.T) rig {
 
 func (r rig) option(retention time.Duration) gridtest.Option {
 	return gridtest.WithConfig(func(c *grid.Config) {
-		c.Partitions, c.Backups.Open = 6, func(string) (*repo.Repository, error) { return r.Repository, nil }
+		c.Partitions, schedule.HooksIn(&c.Backups).Open = 6, func(string) (*repo.Repository, error) { return r.Repository, nil }
 		c.Tune = func(n *cluster.NodeConfig) { n.Retention = retention }
 	})
 }

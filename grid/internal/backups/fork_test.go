@@ -53,7 +53,7 @@ func TestPruningKeepsTheForkUntilItIsReleased(t *testing.T) {
 			t.Errorf("after the release: %v", err)
 		}
 	}, r.option(time.Hour), func(c *grid.Config) {
-		c.Backups.Restore = func(ctx context.Context, s *store.Store) error {
+		schedule.HooksIn(&c.Backups).Restore = func(ctx context.Context, s *store.Store) error {
 			_, err := r.follow(ctx, s, "west")
 			return err
 		}

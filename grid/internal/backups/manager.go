@@ -31,9 +31,9 @@ const (
 type Config struct {
 	Node      *cluster.Node
 	Snapshots *snapshot.Client
-	// Open is schedule.Hosting.Open. If it is nil, the member hosts no backup.
+	// Open is schedule.Hooks.Open. If it is nil, the member hosts no backup.
 	Open func(url string) (*repo.Repository, error)
-	// OpenRestored is schedule.Hosting.OpenRestored.
+	// OpenRestored is schedule.Hooks.OpenRestored.
 	OpenRestored func() (*repo.Repository, error)
 	// Account returns the grid's current metadata, as a store keeps it.
 	Account func(context.Context) ([]byte, error)

@@ -66,7 +66,7 @@ func runDurable(t *testing.T, count int, body func(t *testing.T, members []*grid
 // restoring has members restore a time, or the latest if that is nil or zero.
 func (r rig) restoring(at *time.Time) gridtest.Option {
 	return gridtest.WithConfig(func(c *grid.Config) {
-		c.Backups.Restore = func(ctx context.Context, s *store.Store) error {
+		schedule.HooksIn(&c.Backups).Restore = func(ctx context.Context, s *store.Store) error {
 			var o repo.RestoreOptions
 			if at != nil && !at.IsZero() {
 				o.To = at.Format(time.RFC3339Nano)

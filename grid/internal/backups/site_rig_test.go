@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/backup/site"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -190,7 +191,7 @@ func (s *testSite) open(ctx context.Context, i int, seeds []string) error {
 	for _, o := range s.options {
 		o(&c)
 	}
-	c.Backups.Open = func(string) (*repo.Repository, error) { return s.repository, nil }
+	schedule.HooksIn(&c.Backups).Open = func(string) (*repo.Repository, error) { return s.repository, nil }
 	c.Tune = func(n *cluster.NodeConfig) {
 		n.Network = cluster.Network{Listen: s.network.Listen, Dial: s.network.Dialer(name), Gossip: s.gossip.Transport(name)}
 		n.Logs.FS, n.Snapshots.FS, n.Logs.MemTableBytes = s.disks[i], s.disks[i], 1<<20

@@ -151,7 +151,7 @@ func TestFollowAndPromote(t *testing.T) {
 			t.Errorf("the head: %+v, %v", head, err)
 		}
 	}, r.option(time.Hour), func(c *grid.Config) {
-		c.Backups.Restore = func(ctx context.Context, s *store.Store) error {
+		schedule.HooksIn(&c.Backups).Restore = func(ctx context.Context, s *store.Store) error {
 			_, err := r.follow(ctx, s, "west")
 			return err
 		}

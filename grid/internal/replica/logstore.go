@@ -140,7 +140,7 @@ func OpenLogStorage(cfg LogStorageConfig) (*LogStorage, error) {
 	}
 	s := &LogStorage{cfg: cfg}
 	s.mu.groups = map[uint32]*GroupLog{}
-	options := cfg.pebbleOptions()
+	options := logPebbleOptions(&cfg)
 	options.Experimental.SpanPolicyFunc = s.spans.end
 	s.folder, err = folder.Open(folder.Config{
 		Name: "log storage", Dir: cfg.Dir, Format: logFormat, FS: cfg.FS, CacheBytes: cfg.CacheBytes, Logger: cfg.Logger, OnFatal: cfg.OnFatal,
@@ -155,7 +155,8 @@ func OpenLogStorage(cfg LogStorageConfig) (*LogStorage, error) {
 	return s, nil
 }
 
-func (c *LogStorageConfig) pebbleOptions() *pebble.Options {
+// logPebbleOptions is no method, so that the types of the API do not reach those of Pebble: see package weight.
+func logPebbleOptions(c *LogStorageConfig) *pebble.Options {
 	return &pebble.Options{
 		MemTableSize:                c.MemTableBytes,
 		MemTableStopWritesThreshold: memTablesMax,

@@ -149,8 +149,24 @@ type Status struct {
 	Marked bool `json:"marked,omitempty"`
 }
 
-// Hosting is what a program gives its member for backups.
-type Hosting struct {
+// Hosting is nil or a *Hooks. It is a field of grid.Config, so it is an interface: otherwise every program that opens a
+// member would reach the generic types of Pebble, and compile them again.
+type Hosting interface{ isHosting() }
+
+// HooksIn replaces *h with a copy of its hooks, and returns that to be read or changed.
+func HooksIn(h *Hosting) *Hooks {
+	hooks := new(Hooks)
+	if old, ok := (*h).(*Hooks); ok {
+		*hooks = *old
+	}
+	*h = hooks
+	return hooks
+}
+
+func (*Hooks) isHosting() {}
+
+// Hooks are what a program gives its member for backups.
+type Hooks struct {
 	// Open returns the repository at a URL, with the secrets that it refers to. It does not connect.
 	Open func(url string) (*repo.Repository, error)
 	// Restore fills the member's store, if this member forms the cluster and no member has data. It may be nil.

@@ -1,6 +1,7 @@
 package weight_test
 
 import (
+	"cmp"
 	"go/importer"
 	"go/token"
 	"go/types"
@@ -14,38 +15,43 @@ import (
 // such a type again in every package that can reach it, even through private fields and methods, which costs
 // each importer seconds. An interface on the reported path ends it, as in cluster.Node.
 func TestTheAPIReachesNoGenericsOfTheEngine(t *testing.T) {
+	const partitions, pebble = module + "/grid/space", "/cockroachdb/"
 	archives := map[string]string{}
 	for _, line := range goTool(t, "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+"/processingunit", module+"/grid/client") {
 		path, file, _ := strings.Cut(line, " ")
 		archives[path] = file
 	}
 	packages := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(archives[path]) })
-	find := func(root string) string {
+	find := func(root, engine string) string {
 		path, name, _ := strings.Cut(root, ".")
 		pkg, err := packages.Import(module + "/" + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return pathToEngine(pkg.Scope().Lookup(name).Type(), root)
+		return pathToEngine(pkg.Scope().Lookup(name).Type(), root, engine)
 	}
 	for _, root := range []string{"grid.Grid", "grid.Tx", "grid.Batch", "grid.Space", "grid.View", "grid/client.Grid", "processingunit.Unit"} {
-		if path := find(root); path != "" {
+		if path := cmp.Or(find(root, partitions), find(root, pebble)); path != "" {
 			t.Error(path)
 		}
 	}
-	if find("grid/space.Partition") == "" {
+	// A member's settings reach partitions through the released interface cluster.Store.
+	if path := find("grid.Config", pebble); path != "" {
+		t.Error(path)
+	}
+	if find("grid/space.Partition", partitions) == "" {
 		t.Error("the search finds no generic type even in a partition")
 	}
 }
 
 // pathToEngine searches breadth first, and returns the fields and methods that lead to a generic type of
-// the engine, or "".
-func pathToEngine(root types.Type, name string) string {
+// a package whose path contains engine, or "".
+func pathToEngine(root types.Type, name, engine string) string {
 	paths, queue := map[types.Type]string{root: name}, []types.Type{root}
 	for ; len(queue) > 0; queue = queue[1:] {
 		from := queue[0]
 		if named, ok := from.(*types.Named); ok && named.TypeArgs().Len() > 0 {
-			if pkg := named.Obj().Pkg().Path(); strings.HasPrefix(pkg, module+"/grid/space") || strings.Contains(pkg, "/cockroachdb/") {
+			if strings.Contains(named.Obj().Pkg().Path(), engine) {
 				return paths[from] + " reaches " + named.String()
 			}
 		}

@@ -134,7 +134,7 @@ func TestBackups(t *testing.T) {
 		expect("backups: {b: {keep: 7d}}", "f: line 1: b: a backup needs the key to, with the URL of its storage")
 		expect("backups: {b: {to: URL, interval: 1h}}", "f: line 1: b: space: invalid: the interval of a backup is from 100ms to 5m0s, not 1h0m0s")
 		expect("backups: {}", "drop backup b")
-	}, func(c *grid.Config) { c.Backups = schedule.Hosting{Open: location.Opener{}.Open} })
+	}, func(c *grid.Config) { c.Backups = &schedule.Hooks{Open: location.Opener{}.Open} })
 }
 
 // secured starts a secured cluster whose members share their certificates.

@@ -67,9 +67,9 @@ func (b *backupFlags) untilRestoreFails(ctx context.Context) (context.Context, f
 }
 
 // hostBackups returns what the member needs for backups.
-func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
+func (p *Process) hostBackups(log *slog.Logger) schedule.Hooks {
 	own := location.Opener{Secrets: broker.Secrets{LookupEnv: os.LookupEnv}}
-	h := schedule.Hosting{Open: own.Open}
+	h := schedule.Hooks{Open: own.Open}
 	if p.Config.Security != nil {
 		// Users define backups, so they must not make the member read or write what they choose.
 		limited := own
@@ -101,7 +101,7 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hosting {
 	return h
 }
 
-func (p *Process) restore(ctx context.Context, h *schedule.Hosting, s *store.Store, log *slog.Logger) error {
+func (p *Process) restore(ctx context.Context, h *schedule.Hooks, s *store.Store, log *slog.Logger) error {
 	r, err := h.OpenRestored()
 	if err != nil {
 		return err

@@ -69,7 +69,7 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 		c.MaxMemory = p.limitMemory(ctx, log)
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		c.Readers = sinkkinds.Readers()
-		c.Backups = p.hostBackups(log)
+		c.Backups = new(p.hostBackups(log))
 		var err error
 		if c.Zone, err = p.zone(ctx, serviceAccountDir, log); err != nil {
 			return nil, err

@@ -69,7 +69,7 @@ func belongsToNobody(s *store.Store) (bool, error) {
 	return string(account) == backup.Unfinished, err
 }
 
-func (p *Process) follow(ctx context.Context, h *schedule.Hosting, s *store.Store, log *slog.Logger) error {
+func (p *Process) follow(ctx context.Context, h *schedule.Hooks, s *store.Store, log *slog.Logger) error {
 	r, err := h.OpenRestored()
 	if err != nil {
 		return fmt.Errorf("the backup to follow: %w", err)
@@ -118,7 +118,7 @@ func (p *Process) standbyName() string {
 }
 
 // checkAccount returns why this member could not serve a grid.
-func (p *Process) checkAccount(h *schedule.Hosting, a *backup.Account) error {
+func (p *Process) checkAccount(h *schedule.Hooks, a *backup.Account) error {
 	if a.Secured() && p.Config.Security == nil {
 		return errors.New("the grid is secured, and this member is not (start it with --certs of the same authority)")
 	}

@@ -41,7 +41,7 @@ func knownSiteOf(g *grid.Grid) knownSite {
 }
 
 // isReleased reports whether the data of a generation may be set aside. If the storage does not answer, it may not.
-func isReleased(ctx context.Context, h *schedule.Hosting, known *knownSite) bool {
+func isReleased(ctx context.Context, h *schedule.Hooks, known *knownSite) bool {
 	if known.Data.Generation == 0 {
 		return false
 	}
