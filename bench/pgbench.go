@@ -126,16 +126,26 @@ func (p *postgresServers) query(ctx context.Context, statement string, into ...a
 // outside the measured interval. Any failed transaction is an error.
 func (p *postgresServers) pgbench(ctx context.Context, script string, l Load) (r Result, committed int64, err error) {
 	l = l.withDefaults()
-	if err := l.validate(); err != nil {
+	log, err := p.runPgbench(ctx, script, l, func(int) {})
+	if err != nil {
 		return r, 0, err
+	}
+	r, err = log.result(l)
+	return r, int64(len(log)), err
+}
+
+// runPgbench is pgbench for a Load with its defaults. It tells started the id of pgbench's process, and returns its log.
+func (p *postgresServers) runPgbench(ctx context.Context, script string, l Load, started func(pid int)) (_ pgbenchLog, err error) {
+	if err := l.validate(); err != nil {
+		return nil, err
 	}
 	host, port, err := net.SplitHostPort(p.primary.Address())
 	if err != nil {
-		return r, 0, err
+		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "spacegrid-bench-pgbench-")
 	if err != nil {
-		return r, 0, fmt.Errorf("bench: a folder for pgbench: %w", err)
+		return nil, fmt.Errorf("bench: a folder for pgbench: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	total := l.Warmup + l.Duration + time.Duration(l.Clients)*pgbenchConnectTime
@@ -148,15 +158,26 @@ func (p *postgresServers) pgbench(ctx context.Context, script string, l Load) (r
 		"--log", "--log-prefix", filepath.Join(dir, "log"),
 		fmt.Sprintf("host=%s hostaddr=%[1]s port=%s user=postgres dbname=postgres sslmode=disable", host, port))
 	cmd.Stdin = bytes.NewBufferString(script)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return r, 0, fmt.Errorf("bench: pgbench: %w: %s", err, out)
+	return runLogged(cmd, dir, started)
+}
+
+// runLogged runs a load generator that writes logs in the format of pgbench into dir, and reads them.
+func runLogged(cmd *exec.Cmd, dir string, started func(pid int)) (pgbenchLog, error) {
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	name, err := filepath.Base(cmd.Path), cmd.Start()
+	if err == nil {
+		started(cmd.Process.Pid)
+		err = cmd.Wait()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("bench: %s: %w: %s", name, err, &out)
 	}
 	log, err := readPgbenchLogs(dir)
 	if err != nil {
-		return r, 0, fmt.Errorf("bench: read pgbench's log: %w", err)
+		return nil, fmt.Errorf("bench: read the log of %s: %w", name, err)
 	}
-	r, err = log.result(l)
-	return r, int64(len(log)), err
+	return log, nil
 }
 
 // close stops all servers. p may be nil.
@@ -212,18 +233,36 @@ func (log *pgbenchLog) parse(text []byte) error {
 	return lines.Err()
 }
 
-// result counts as Run does under a closed load. The warm-up begins with the first transaction. The
-// measured interval is cut short if pgbench stopped before its end.
-func (log pgbenchLog) result(l Load) (Result, error) {
+// interval returns the measured interval. The warm-up begins with the first transaction. The interval is
+// cut short if pgbench stopped before its end.
+func (log pgbenchLog) interval(l Load) (from, to time.Duration, err error) {
 	first, last := time.Duration(math.MaxInt64), time.Duration(0)
 	for _, t := range log {
 		first, last = min(first, t.start), max(last, t.end)
 	}
 	if last-first <= l.Warmup {
-		return Result{}, errors.New("bench: pgbench ended within the warm-up (give a longer duration)")
+		return 0, 0, errors.New("bench: pgbench ended within the warm-up (give a longer duration)")
 	}
-	from := first + l.Warmup
-	to := min(from+l.Duration, last)
+	from = first + l.Warmup
+	return from, min(from+l.Duration, last), nil
+}
+
+// completed counts the transactions that ended from one time on, and before another.
+func (log pgbenchLog) completed(from, to time.Duration) (n int64) {
+	for _, t := range log {
+		if from <= t.end && t.end < to {
+			n++
+		}
+	}
+	return n
+}
+
+// result counts as Run does under a closed load.
+func (log pgbenchLog) result(l Load) (Result, error) {
+	from, to, err := log.interval(l)
+	if err != nil {
+		return Result{}, err
+	}
 	r, latencies := Result{Seconds: (to - from).Seconds()}, newRecorder()
 	for _, t := range log {
 		if t.end >= from && t.start < to {

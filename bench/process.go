@@ -29,6 +29,11 @@ type process struct {
 // temporary folder. args makes its arguments, given the folder. The caller stops
 // it.
 func startProcess(name, program string, args func(dir string) []string) (*process, error) {
+	return startProcessWith(name, program, nil, args)
+}
+
+// startProcessWith is startProcess with an environment. If env is nil, it is that of this process.
+func startProcessWith(name, program string, env []string, args func(dir string) []string) (*process, error) {
 	path, err := exec.LookPath(program)
 	if err == nil {
 		path, err = filepath.Abs(path) // its folder is another one
@@ -43,7 +48,7 @@ func startProcess(name, program string, args func(dir string) []string) (*proces
 	// The process is ended by stop, politely first, where a context would kill it.
 	//nolint:gosec // which program is started is for those to say who measure it
 	cmd := exec.CommandContext(context.Background(), path, args(dir)...)
-	cmd.Dir = dir
+	cmd.Dir, cmd.Env = dir, env
 	p, err := launcher.StartCommand(name, filepath.Join(dir, "output.log"), cmd)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("bench: %w", err), os.RemoveAll(dir))
@@ -57,6 +62,12 @@ func (p *process) pid() int { return p.PID() }
 // removes its folder. How it ended says nothing about what was measured.
 func (p *process) stop() error {
 	_ = p.End(syscall.SIGTERM, p.patience)
+	return os.RemoveAll(p.dir)
+}
+
+// discard kills the process and removes its folder, for one whose graceful shutdown would only take time.
+func (p *process) discard() error {
+	p.Kill()
 	return os.RemoveAll(p.dir)
 }
 

@@ -25,6 +25,9 @@ type Report struct {
 	Cells   []Cell    `json:"cells"`
 	Ratios  []Ratio   `json:"ratios"`
 	Limits  []Limit   `json:"limits,omitempty"`
+	// Scale has the processor times and capacities of [Scale], one for each cell. Pairs compares its two builds.
+	Scale []Capacity `json:"scale,omitempty"`
+	Pairs []Pair     `json:"pairs,omitempty"`
 	// Notes say what a reader of the figures has to know, such as a peer that
 	// was not installed.
 	Notes []string `json:"notes"`
@@ -163,6 +166,10 @@ func (r Report) WriteText(w io.Writer) error {
 		fmt.Fprintln(&b)
 		r.table(&b)
 	}
+	if len(r.Scale) > 0 {
+		fmt.Fprintln(&b)
+		writeCapacities(&b, r.Scale, r.Pairs)
+	}
 	if len(r.Ratios)+len(r.Limits) > 0 {
 		fmt.Fprintln(&b)
 		r.ratios(&b)
@@ -192,8 +199,11 @@ func (r Report) settings() []string {
 			keys = fmt.Sprintf("zipf %.2f", c.Workload.Zipf)
 		}
 		text := fmt.Sprintf("%s %s keys of %d B, values of %d B", grouped(float64(c.Workload.Keys)), keys, c.Workload.KeySize, c.Workload.ValueSize)
-		if r.Command == "tpcb" {
+		switch r.Command {
+		case "tpcb":
 			text = grouped(float64(c.Workload.Keys)) + " accounts"
+		case "scale":
+			text = "items in stock: " + grouped(float64(c.Workload.Keys))
 		}
 		if c.Load.Duration > 0 {
 			text = fmt.Sprintf("%s; %s; warm-up %v, then %v measured", kind, text, c.Load.Warmup, c.Load.Duration)

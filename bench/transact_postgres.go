@@ -34,7 +34,7 @@ func startSalesDatabase(ctx context.Context, report *Report, count int, roundTri
 	}
 	servers, err := startPostgres(ctx, count, connections, roundTrip)
 	if errors.Is(err, pgtest.ErrMissing) {
-		report.notef("transact: PostgreSQL is left out: its server programs are not installed (on Debian: apt-get install postgresql)")
+		report.notef("%s: PostgreSQL is left out: its server programs are not installed (on Debian: apt-get install postgresql)", report.Command)
 		return nil, nil
 	}
 	if err != nil {

@@ -22,7 +22,7 @@ func startQuorumDatabase(ctx context.Context, report *Report, roundTrip time.Dur
 	if d == nil {
 		return nil, err
 	}
-	report.notef("transact: %s is a PostgreSQL primary that waits for one of two standbys, with fsync on; pgbench calls a stored procedure, with one connection for each caller, up to %d", viaQuorum, pgbenchConnections)
+	report.notef("%s: %s is a PostgreSQL primary that waits for one of two standbys, with fsync on; pgbench calls a stored procedure, with one connection for each caller, up to %d", report.Command, viaQuorum, pgbenchConnections)
 	return &quorumDatabase{salesDatabase: d}, nil
 }
 

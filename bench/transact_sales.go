@@ -140,6 +140,15 @@ func newSalesAudit(catalog int) *salesAudit {
 	return &salesAudit{left: make([]int64, catalog), ordered: make([]int64, catalog)}
 }
 
+// setStock records what is left of an item.
+func (a *salesAudit) setStock(item, left int64) error {
+	if item < 0 || item >= int64(len(a.left)) {
+		return fmt.Errorf("bench: a stock of item %d, which is not in the catalog", item)
+	}
+	a.left[item] = left
+	return nil
+}
+
 // addOrder counts an order, given as by orderLines.
 func (a *salesAudit) addOrder(lines string) error {
 	a.orders++

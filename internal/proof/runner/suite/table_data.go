@@ -91,6 +91,16 @@ func data() []Suite {
 			steps: runs(proof(chaos+"transactions", "", "-benchtime 1x -count=3").bench("HandlersWithQuota")),
 		},
 		{
+			Name: "scale-bench", About: "capacity for a sale on more members and workers; then its cost without work, beside PostgreSQL and Tarantool",
+			Kind: Benchmark, Quiet: true, Usual: 10 * minute, Builds: binary,
+			steps: runs(
+				sh("bin/spacegrid bench scale --members 3 --workers 0,3,6 --runs 3 $(ARGS)"),
+				sh("bin/spacegrid bench scale --members 3,4,6,9 --workers 0 --runs 3 $(ARGS)"),
+				sh("bin/spacegrid bench scale --workers 0 --work 0 --peers postgres,tarantool --runs 3 $(ARGS)"),
+				sh("bin/spacegrid bench scale --workers 0 --work 0 --peers postgres,tarantool --hot --runs 3 $(ARGS)"),
+			),
+		},
+		{
 			Name: "backups-bench", About: "writes with and without a backup, in pairs, and a restore of `ENTRIES` beside a cold start",
 			Kind: Benchmark, Needs: []Need{weed}, Quiet: true, Usual: 15 * minute, Builds: binary,
 			steps: runs(proof(chaos+"backups", "", "-timeout 0 -benchtime 1x -backups.weed=$(WEED) -backups.entries=$(ENTRIES)").bench(".")),

@@ -51,7 +51,7 @@ func Command(a *cli.App) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a), servicesCommand(a))
-	c.AddCommand(transactCommand(a), tpcbCommand(a), surgeCommand(a), throttleCommand(a), memberCommand(a))
+	c.AddCommand(transactCommand(a), tpcbCommand(a), scaleCommand(a), surgeCommand(a), throttleCommand(a), memberCommand(a), saleCommand(a))
 	return c
 }
 
