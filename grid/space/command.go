@@ -2,6 +2,7 @@ package space
 
 import (
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -461,6 +462,7 @@ func decodeCommand(c *Command, b []byte, ofCommit bool) error {
 		d.fail()
 		n = 0
 	}
+	ops = slices.Grow(ops, min(n, MaxOps))
 	for range n {
 		ops = append(ops, Op{})
 		d.op(&ops[len(ops)-1])

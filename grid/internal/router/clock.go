@@ -19,8 +19,6 @@ const clockAge = time.Second
 // the partition had no leader during the last second. Clock blocks for that round trip, at most
 // once a second for each group.
 func (r *Router) Clock(ctx context.Context, p space.PartitionID) (space.Time, error) {
-	ctx, cancel := Bounded(ctx)
-	defer cancel()
 	table := r.State().Table
 	if int(p) >= len(table) {
 		return 0, errNoPartition(p)
@@ -30,6 +28,8 @@ func (r *Router) Clock(ctx context.Context, p space.PartitionID) (space.Time, er
 	if clock, ok := s.estimate(asked); ok {
 		return clock, nil
 	}
+	ctx, cancel := Bounded(ctx)
+	defer cancel()
 	g := table[p]
 	greetings, err := Ask(ctx, r, g, rpc.Linearizable, func(ctx context.Context, svc rpc.Service) ([]rpc.Greeting, error) { return r.hello(ctx, g, svc, p) })
 	if err != nil {

@@ -60,7 +60,7 @@ var restrictions = []restriction{
 	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
 		"grid/space/...", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
-		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
+		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},
 	{pkg: "internal/entry/structjson", only: []string{"grid/space", "internal/encoding/structure", "internal/encoding/msgp"}, stdOnly: true},

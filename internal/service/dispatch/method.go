@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // A call of a method always belongs to a member, which may pass one run of it to one of its own workers. A run has no
@@ -184,11 +185,13 @@ func (h *Hosted) runMethod(ctx context.Context, c *call) Reply {
 			h.finish(c)
 			answer(nil) // the handler may have ended its goroutine
 		}()
+		stack.Reserve()
 		h.spec.Methods.serve[c.handler](ctx, c.body, answer)
 	}()
 	select {
 	case result := <-answers:
 		if result != nil {
+			runtime.Gosched() // so that the runs that are ready go first, and their answers share one write
 			return Reply{Body: result}
 		}
 	case <-ctx.Done():

@@ -1,7 +1,6 @@
 package hotkey
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"sync"
@@ -60,10 +59,7 @@ type callBatch struct {
 	// locked has the keys on which the batch holds advisory locks, as owner.
 	locked map[keylock.Key]keylock.Mode
 	owner  space.TxnID
-	// These are scratch buffers of the goroutine that runs the handlers.
-	ops, decoded []space.Op
-	buffer       commandBuffer
-	encoded      []byte
+	buffer commandBuffer // of the goroutine that runs the handlers
 
 	mu struct {
 		sync.Mutex
@@ -284,7 +280,7 @@ func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []sp
 		return s, nil, false
 	}
 	v := sc.newView(l, home, q, at)
-	v.overlay, v.scratch = &r.overlay, r.ops[:0]
+	v.overlay, v.scratch = &r.overlay, r.buffer.run[:0]
 	ops, err := sc.attempt(q, v)
 	if errors.Is(err, errNextBatch) || v.sawOverlayValue && home.Level() < space.LevelRows && !errors.Is(err, rpc.ErrUnavailable) {
 		// The call runs in the next batch: its search needs this batch applied, or it read an
@@ -310,9 +306,9 @@ func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []sp
 		// Propose it, so that Apply decides.
 		ops = respondRefusal(ops, handler)
 	}
-	r.ops, r.encoded = ops, sc.appendCommand(r.encoded[:0], &r.buffer, q, ops)
-	sub := rpc.Submission{Partition: home.ID(), Command: bytes.Clone(r.encoded)}
-	if r.decoded, err = l.Admit(q.ctx, sub, r.decoded, r.until); err != nil {
+	r.buffer.run = ops
+	sub := rpc.Submission{Partition: home.ID(), Command: sc.command(&r.buffer, q, ops)}
+	if r.buffer.decoded, err = l.Admit(q.ctx, sub, r.buffer.decoded, r.until); err != nil {
 		if !q.call.Repeat && malformedCommand(err) {
 			s, some = deferRefusal(q, v.refusal(err, ops), speculative)
 			return s, nil, some
@@ -320,7 +316,7 @@ func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []sp
 		q.finish(rpc.Outcome{Err: err})
 		return s, nil, false
 	}
-	return executedCall{q: q, sub: sub, predicted: v.predicted}, r.decoded, q.propose()
+	return executedCall{q: q, sub: sub, predicted: v.predicted}, r.buffer.decoded, q.propose()
 }
 
 // leaseOf returns the default lease of a space.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -13,22 +14,44 @@ import (
 // A run's operations have their partition in the field Home until they are encoded. If all are for the call's home,
 // they are an ordinary command. Otherwise they are a one-phase commit: see space.ApplyOnePhase.
 
-// commandBuffer is reusable memory for building commands.
+// maxPooledOps is the number of operations above which a commandBuffer is not reused.
+const maxPooledOps = 64
+
+// commandBuffer is reusable memory for building commands. An operation has about 250 bytes, so these slices would be
+// most of what a call allocates.
 type commandBuffer struct {
-	order []int32
-	ops   []space.Op
-	parts []space.Part
+	run     []space.Op // for the handler's run
+	decoded []space.Op // for the check of the command
+	order   []int32
+	ops     []space.Op
+	parts   []space.Part
 }
 
-// appendCommand appends the next attempt of a call's command. All attempts share one identity, so at most one takes
+var commandBuffers = sync.Pool{New: func() any { return &commandBuffer{run: make([]space.Op, 0, 8)} }}
+
+// release returns a buffer to the pool. The handler that has used it must have returned.
+func (b *commandBuffer) release() {
+	if max(cap(b.ops), cap(b.decoded)) <= maxPooledOps {
+		clear(b.run[:cap(b.run)])
+		clear(b.decoded[:cap(b.decoded)])
+		clear(b.ops)
+		commandBuffers.Put(b)
+	}
+}
+
+// command encodes the next attempt of a call's command. All attempts share one identity, so at most one takes
 // effect.
-func (sc *Scheduler) appendCommand(dst []byte, buf *commandBuffer, q *queuedCall, ops []space.Op) []byte {
+func (sc *Scheduler) command(buf *commandBuffer, q *queuedCall, ops []space.Op) []byte {
 	c := identityOf(q.call)
 	c.Attempt, c.Ops = q.attempt, ops
 	if spans(q.call.Partition, ops) {
 		c.Ops, c.Parts = buf.byPartition(q.call.Partition, space.TxnID{Session: sc.session, Number: q.number}, ops)
 	}
-	return c.Append(dst)
+	size := 64
+	for i := range c.Ops {
+		size += 24 + len(c.Ops[i].Key) + len(c.Ops[i].Value)
+	}
+	return c.Append(make([]byte, 0, size))
 }
 
 func identityOf(call *rpc.Invocation) space.Command {

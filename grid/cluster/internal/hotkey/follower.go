@@ -32,11 +32,11 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 	q.answer = make(chan rpc.Outcome, 1)
 	defer q.trace.End()
 	for ; q.attempt < followerRuns; q.attempt++ {
-		ops, err := sc.runOnFollower(f, q)
+		command, err := sc.runOnFollower(f, q)
 		if err != nil {
 			return nil, err
 		}
-		sub := rpc.Submission{Partition: call.Partition, Command: sc.appendCommand(nil, new(commandBuffer), q, ops)}
+		sub := rpc.Submission{Partition: call.Partition, Command: command}
 		out := f.Submit(q.ctx, sub)
 		sc.traceCommit(q, out)
 		sc.publishHeld(q, out)
@@ -52,8 +52,8 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 	return nil, rpc.ErrLeaderOnly
 }
 
-// runOnFollower runs the handler once, and returns the operations that commit its response or its refusal.
-func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]space.Op, error) {
+// runOnFollower runs the handler once, and returns the command that commits its response or its refusal.
+func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]byte, error) {
 	// Most calls use entries that have not changed lately, so a replica that lags still gets a first run. Otherwise
 	// a CPU quota, which makes followers lag, would send all calls to the leader when it is busiest.
 	current, home := f.CatchUp(q.ctx), f.Partition(q.call.Partition)
@@ -61,17 +61,20 @@ func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]space.Op, error
 		return nil, rpc.ErrLeaderOnly
 	}
 	view := sc.newView(leaderOnlyReads{f}, home, q, time.Now())
+	buf := commandBuffers.Get().(*commandBuffer)
+	view.scratch = buf.run[:0]
 	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.attempt(q, view) })
 	if abandoned, ok := errors.AsType[abandonedError](err); ok {
 		return nil, abandoned.error
 	}
 	if refused, own := errors.AsType[*rpc.HandlerError](err); own {
-		return respondRefusal(ops, refused), nil
+		ops, err = respondRefusal(ops, refused), nil
 	}
 	if err != nil {
 		return nil, rpc.ErrLeaderOnly
 	}
-	return ops, nil
+	defer buf.release() // only now is the handler known to have returned
+	return sc.command(buf, q, ops), nil
 }
 
 // leaderOnlyReads fails the reads that a follower cannot make, which discards the run.

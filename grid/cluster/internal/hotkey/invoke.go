@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // Invoke runs a handler until its transaction commits on the state that it read, and returns the
@@ -115,8 +116,12 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 // attempt wins if there is one.
 func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
 	ctx, call, view := q.ctx, q.call, sc.newView(l, p, q, time.Now())
+	buf := commandBuffers.Get().(*commandBuffer)
+	view.scratch = buf.run[:0]
 	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, view) })
-	if err != nil {
+	if err == nil { // otherwise the handler may still be running
+		defer buf.release()
+	} else {
 		if abandoned, ok := errors.AsType[abandonedError](err); ok {
 			return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
 		}
@@ -137,8 +142,8 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 			return rpc.Outcome{}, retryDecision{queue: behind}
 		}
 	}
-	sub := rpc.Submission{Partition: call.Partition, Command: sc.appendCommand(nil, new(commandBuffer), q, ops)}
-	if _, err := l.Admit(ctx, sub, nil, sc.cfg.AdmitDeadline()); err != nil {
+	sub := rpc.Submission{Partition: call.Partition, Command: sc.command(buf, q, ops)}
+	if buf.decoded, err = l.Admit(ctx, sub, buf.decoded, sc.cfg.AdmitDeadline()); err != nil {
 		if !call.Repeat && malformedCommand(err) {
 			return sc.refuseAlone(ctx, l, view.refusal(err, ops))
 		}
@@ -214,6 +219,7 @@ func spentReply() []byte {
 func (sc *Scheduler) runDetached(q *queuedCall, handle func() ([]space.Op, error)) ([]space.Op, error) {
 	var ops []space.Op
 	go func() {
+		stack.Reserve()
 		var err error
 		ops, err = handle()
 		q.finish(rpc.Outcome{Reply: []byte{}, Err: err})
