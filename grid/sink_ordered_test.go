@@ -52,7 +52,7 @@ func (l *orderedLog) Apply(_ context.Context, b *datapump.Batch) error {
 	var writes []write
 	for _, s := range b.Sections {
 		for _, c := range s.Changes {
-			if id := (datapump.LetterID{Partition: s.Partition, Seq: c.Seq}); !l.seen[id] && len(c.Key) > 0 {
+			if id := (datapump.LetterID{Partition: s.Partition, Seq: c.Seq}); !l.seen[id] && len(c.Key) > 0 && c.Op != space.Claimed {
 				mark, _ := marks.MarkOf(c.Extra)
 				l.seen[id], writes = true, append(writes, write{mark, string(c.Key)})
 			}

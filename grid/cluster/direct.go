@@ -230,6 +230,9 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 			return false // the regular path's admission check decides, and reports why
 		}
 	}
+	if p.ExpiresOrdered(ordered, p.base.Add(d.since)) {
+		return false // that removal needs a commit stamp
+	}
 	if d.held.locks.blockedOp(space.TxnID{}, ops, false) >= 0 {
 		return false // the regular path waits for the lock
 	}

@@ -83,7 +83,7 @@ func (n *localNode) openReplica(g *Group) (*groupReplica, error) {
 	n.copyThrottle.begun[id].Store(false)
 	hooks := group.Hooks{
 		Applied: h.applied, Granted: h.callers.granted, Restored: h.restored, Marked: h.verifier.marked, Settled: h.attach,
-		Spill: n.spillRestored, LacksMemoryFor: n.capacity.LacksMemoryFor, Moved: h.regrouped, Stop: n.FailStop,
+		Spill: n.spillRestored, LacksMemoryFor: n.capacity.LacksMemoryFor, Moved: h.regrouped, Ordered: n.order.Spaces, Stop: n.FailStop,
 	}
 	if n.cfg.Store != nil {
 		hooks.Store = ownStore{h}

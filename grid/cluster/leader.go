@@ -132,6 +132,7 @@ func (h *groupReplica) takeOver(term uint64) (*leadership, error) {
 		for id, p := range h.FSM.All() {
 			bases[id] = p.Clock()
 		}
+		h.FSM.RefreshDeadlines()
 		l.Started = time.Now()
 	})
 	if err != nil {

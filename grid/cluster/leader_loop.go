@@ -106,6 +106,7 @@ func (lp *leaderLoop) round(ctx context.Context) {
 func (lp *leaderLoop) expire(ctx context.Context) error {
 	var due []group.SystemCommand
 	err := lp.Raft.Inspect(ctx, func() {
+		lp.FSM.RefreshDeadlines()
 		for id, p := range lp.FSM.All() {
 			d := p.NextDeadline()
 			leased := d != space.Never

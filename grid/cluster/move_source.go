@@ -262,7 +262,11 @@ func (d *outgoingMove) freeze() (*group.Frozen, error) {
 	if _, err := d.ask(targetTime, &arrivalRequest{}); err != nil {
 		return nil, err
 	}
-	err := d.m.propose(h.Ctx, d.l, &group.MoveStep{Kind: group.StepFreeze, Move: d.mv.ID, Partition: d.mv.Partition, Clock: d.l.Now(d.mv.Partition)})
+	clock, err := d.l.ClockForFreeze(h.Ctx, d.mv.Partition)
+	if err != nil {
+		return nil, err
+	}
+	err = d.m.propose(h.Ctx, d.l, &group.MoveStep{Kind: group.StepFreeze, Move: d.mv.ID, Partition: d.mv.Partition, Clock: clock})
 	frozen := h.FSM.Frozen()
 	if err != nil || frozen == nil {
 		return nil, cmp.Or(err, errStep)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -53,20 +54,26 @@ func (o *commitOrder) init(n *localNode) {
 // Spaces returns the spaces whose commands get stamps.
 func (o *commitOrder) Spaces() *group.OrderedSpaces {
 	state := o.n.Cluster.State()
-	if s := o.cached.Load(); s != nil && s.State == state {
-		return s
+	before := o.cached.Load()
+	if before != nil && before.State == state {
+		return before
 	}
-	s := &group.OrderedSpaces{State: state, Ids: map[space.ID]bool{}}
+	s := &group.OrderedSpaces{State: state, Ids: map[space.ID]bool{}, Version: state.Version}
 	for _, def := range state.Sinks {
 		if o.sinks == nil || state.Level < space.LevelOrdered || !o.sinks.Ordered(def) {
 			continue
 		}
 		s.Sinks = true
 		for i := range state.Spaces {
-			if def.Takes(state.Spaces[i].Name) {
+			// The end of a claim may move an entry to the dead-letter space.
+			dead, moves := state.SpaceByID(state.Spaces[i].DeadLetter)
+			if def.Takes(state.Spaces[i].Name) || moves && def.Takes(dead.Name) {
 				s.Ids[state.Spaces[i].ID] = true
 			}
 		}
+	}
+	if before != nil && before.Sinks == s.Sinks && maps.Equal(before.Ids, s.Ids) {
+		s.Version = before.Version
 	}
 	o.cached.Store(s)
 	return s

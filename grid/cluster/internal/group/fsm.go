@@ -56,6 +56,8 @@ type Hooks struct {
 	Store StoreRefReader
 	// Moved is called on the apply goroutine when a step of a move has changed a partition's status.
 	Moved func(space.PartitionID)
+	// Ordered returns the spaces whose commands get commit stamps. It must not block, and is nil if the replica never leads.
+	Ordered func() *OrderedSpaces
 	// Stop is called once, when the state machine cannot go on.
 	Stop func(error)
 }
@@ -122,6 +124,7 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 		h.applyDone(p, stamp, b[len(b)-parser.Len():])
 	}
 	if len(h.touched) > 0 {
+		h.publishDeadlines(h.touched)
 		h.Applied(h.touched)
 	}
 	return replies

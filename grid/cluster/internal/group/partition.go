@@ -30,6 +30,8 @@ type Hosted struct {
 	Commands uint64
 	// Commits tells readers how long ago a transaction across partitions committed here.
 	Commits snapshot.CommitTimer
+
+	orderedDeadline atomic.Pointer[orderedDeadline] // nil while it is not known
 }
 
 // EpochInfo is an immutable copy of partition state that any goroutine may read concurrently with

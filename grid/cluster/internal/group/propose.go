@@ -46,7 +46,7 @@ func (l *Leadership) ProposeStamped(ctx context.Context, subs []rpc.Submission, 
 	}
 	room := stampBuffers.Get().(*[]byte)
 	w := &outcomeCollector{outs: make([]rpc.Outcome, len(subs)), left: len(subs), done: make(chan struct{}), submitted: time.Now()}
-	buf := l.enqueue(slices.Grow((*room)[:0], size), subs, stamps.needs, w)
+	buf := l.enqueue(slices.Grow((*room)[:0], size), subs, &stamps, w)
 	outs := w.wait(ctx)
 	if *room = buf; ctx.Err() == nil && cap(buf) <= maxStampBuffer { // otherwise the group may still read it
 		stampBuffers.Put(room)
@@ -54,21 +54,21 @@ func (l *Leadership) ProposeStamped(ctx context.Context, subs []rpc.Submission, 
 	return outs
 }
 
-// enqueue appends the commands to buf in their log format, and queues them for the log. needs is nil if
-// none gets a commit stamp.
-func (l *Leadership) enqueue(buf []byte, subs []rpc.Submission, needs []stampNeed, w *outcomeCollector) []byte {
-	h := l.of
-	if needs != nil {
+// enqueue appends the commands to buf in their log format, and queues them for the log.
+func (l *Leadership) enqueue(buf []byte, subs []rpc.Submission, stamps *Stamps, w *outcomeCollector) []byte {
+	h, now, all := l.of, w.submitted, false
+	if stamps.needs != nil {
 		l.stamps.mu.Lock()
 		defer l.stamps.mu.Unlock()
+		now, all = stamps.at, stamps.overtaken()
 	}
 	for i := range subs {
 		var commit order.Stamp
-		if i < len(needs) && needs[i] != noStamp {
+		if i < len(stamps.needs) && stamps.needs[i] != noStamp || all && subs[i].Partition != Itself {
 			commit = l.nextLocked(h.ID)
 		}
 		at := len(buf)
-		buf = l.appendStamped(buf, &subs[i], w.submitted, commit)
+		buf = l.appendStamped(buf, &subs[i], now, commit)
 		h.Raft.SubmitFor(w, buf[at:len(buf):len(buf)], func(reply []byte, err error) {
 			err = h.Translate(err)
 			if err == nil && len(reply) == 0 {

@@ -3,8 +3,11 @@ package group
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -41,6 +44,8 @@ type OrderedSpaces struct {
 	State *control.State
 	Sinks bool // there is such a sink
 	Ids   map[space.ID]bool
+	// Version is that of a control state since which Sinks and Ids have been the same.
+	Version uint64
 }
 
 // Has reports whether a space is ordered. One that this member has not heard of yet may be.
@@ -48,12 +53,11 @@ func (s *OrderedSpaces) Has(id space.ID) bool {
 	return s.Sinks && (s.Ids[id] || id > s.State.LastSpace)
 }
 
-// need returns the stamp that an encoded command needs. c is scratch space.
-func (s *OrderedSpaces) need(sub *rpc.Submission, c *space.Command) stampNeed {
-	if sub.Partition == Itself || space.DecodeCommand(c, sub.Command) != nil || len(c.Ops) == 0 {
-		return noStamp
-	}
+// need returns the stamp that the operations of a command need.
+func (s *OrderedSpaces) need(c *space.Command) stampNeed {
 	switch first := &c.Ops[0]; {
+	case first.Code == space.OpEvict && s.Has(first.Space):
+		return freshStamp
 	case first.Code == space.OpTick, first.Code == space.OpEvict, first.Code == space.OpDefine, first.Code == space.OpDrop:
 		return anyStamp
 	case first.Code >= space.OpEpoch && first.Code != space.OpMerge:
@@ -136,7 +140,13 @@ func (s *stamper) refresh(ctx context.Context, draw func(context.Context) (order
 }
 
 // Stamps says which commands of a proposal get a commit stamp.
-type Stamps struct{ needs []stampNeed }
+type Stamps struct {
+	needs []stampNeed // nil without an ordered sink
+	// at is the time of the commands. It precedes the draw, so a lease that they end had ended before their stamp was issued.
+	at time.Time
+	// calm is for how long after at nothing ends in the ordered spaces of the partitions whose commands need no stamp.
+	calm time.Duration
+}
 
 // DrawStamps finds the commands that need a commit stamp. If one needs a fresh stamp, it waits until the leadership has
 // one. The stamps are assigned when the commands are queued, so that they rise in log order.
@@ -146,19 +156,42 @@ func (l *Leadership) DrawStamps(ctx context.Context, subs []rpc.Submission) (Sta
 		return Stamps{}, nil
 	}
 	var c space.Command
-	most := noStamp
-	needs := make([]stampNeed, len(subs))
+	s := Stamps{needs: make([]stampNeed, len(subs)), at: time.Now(), calm: math.MaxInt64}
 	for i := range subs {
-		needs[i] = spaces.need(&subs[i], &c)
-		most = max(most, needs[i])
+		if subs[i].Partition == Itself || space.DecodeCommand(&c, subs[i].Command) != nil || len(c.Ops) == 0 {
+			continue
+		}
+		if s.needs[i] = spaces.need(&c); s.needs[i] == freshStamp {
+			continue
+		}
+		left := l.calmIn(spaces, subs[i].Partition, s.at)
+		for _, part := range c.Parts {
+			left = min(left, l.calmIn(spaces, part.Partition, s.at))
+		}
+		if left <= 0 {
+			s.needs[i] = freshStamp
+		} else {
+			s.calm = min(s.calm, left)
+		}
 	}
-	switch {
-	case most == noStamp:
-		return Stamps{}, nil
-	case most == freshStamp && l.of.ID != Coordinator:
+	if l.of.ID != Coordinator && slices.Contains(s.needs, freshStamp) {
 		if err := l.stamps.refresh(ctx, l.of.Order.Draw); err != nil {
 			return Stamps{}, fmt.Errorf("%w: no commit stamp from the leader of group %d: %w", rpc.ErrUnavailable, Coordinator, rpc.WithoutDoubt(err))
 		}
 	}
-	return Stamps{needs}, nil
+	return s, nil
 }
+
+// calmIn returns for how long after now nothing ends in the ordered spaces of a partition.
+func (l *Leadership) calmIn(spaces *OrderedSpaces, id space.PartitionID, now time.Time) time.Duration {
+	if p := l.of.FSM.Partition(id); p != nil {
+		if left, ok := p.untilOrderedDeadline(spaces, l.At(id, now)); ok {
+			return left
+		}
+	}
+	return math.MaxInt64
+}
+
+// overtaken reports whether a deadline has passed since the stamps were drawn. A later command may then be in the log already,
+// and have left expired entries for these to remove, so all of them get at least its stamp.
+func (s *Stamps) overtaken() bool { return s.calm != math.MaxInt64 && time.Since(s.at) >= s.calm }
