@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"iter"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -63,9 +64,13 @@ func (s *saver) save(ctx context.Context, h Header) error {
 			return err
 		}
 	}
-	for p := range s.lost.parts {
-		if err := s.partition(ctx, space.PartitionID(p)); err != nil {
-			return err
+	// All writes precede all deletions. An ordered sink gets the lines in this order, and a row that is deleted before the
+	// rows that referred to it have been written would cascade to them.
+	for _, lines := range []func(*spaceSaver, context.Context) error{(*spaceSaver).writes, (*spaceSaver).deletions} {
+		for p := range s.lost.parts {
+			if err := s.partition(ctx, space.PartitionID(p), lines); err != nil {
+				return err
+			}
 		}
 	}
 	return s.write(&Line{End: &s.counts})
@@ -80,11 +85,11 @@ func (s *saver) write(l *Line) error {
 	return s.out.Encode(l)
 }
 
-func (s *saver) partition(ctx context.Context, p space.PartitionID) error {
+func (s *saver) partition(ctx context.Context, p space.PartitionID, lines func(*spaceSaver, context.Context) error) error {
 	known, spaces := s.known(ctx, p), s.lost.account.Spaces()
 	for i := range spaces {
 		x := spaceSaver{saver: s, p: p, known: known, lostSpace: &spaces[i], forkSpace: named(s.fork.account.Spaces(), spaces[i].Name)}
-		if err := x.save(ctx); err != nil {
+		if err := lines(&x, ctx); err != nil {
 			return err
 		}
 	}
@@ -114,18 +119,30 @@ type spaceSaver struct {
 	forkSpace, lostSpace *space.Definition // forkSpace is nil for a new space
 }
 
-// save writes the deletions, and then the writes in the order in which their entries are taken. The stores are in the order of
-// keys, so each scan selects the next sortedKeys of them.
-func (x *spaceSaver) save(ctx context.Context) error {
-	for from, first := uint64(0), true; ; first = false {
+// pairs yields each key's entry at the fork and its lost one. Either may be nil.
+func (x *spaceSaver) pairs(ctx context.Context) iter.Seq2[*space.Entry, *space.Entry] {
+	return join(x.fork.entries(ctx, x.p, x.forkSpace), x.lost.entries(ctx, x.p, x.lostSpace), byKey)
+}
+
+func (x *spaceSaver) deletions(ctx context.Context) error {
+	for fork, lost := range x.pairs(ctx) {
+		if lost != nil {
+			continue
+		}
+		if err := x.deleted(fork); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writes saves the written entries in the order in which they are taken. The stores are in the order of keys, so each scan
+// selects the next sortedKeys of them.
+func (x *spaceSaver) writes(ctx context.Context) error {
+	for from := uint64(0); ; {
 		next := lowest{limit: x.sortedKeys}
-		for fork, lost := range join(x.fork.entries(ctx, x.p, x.forkSpace), x.lost.entries(ctx, x.p, x.lostSpace), byKey) {
-			switch {
-			case lost == nil && first:
-				if err := x.deleted(fork); err != nil {
-					return err
-				}
-			case lost != nil && lost.Order >= from && written(fork, lost):
+		for fork, lost := range x.pairs(ctx) {
+			if lost != nil && lost.Order >= from && written(fork, lost) {
 				next.add(lost)
 			}
 		}

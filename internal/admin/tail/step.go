@@ -9,6 +9,8 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // stepTries limits how often a step is checked again because one of its entries was written between its check and its command.
@@ -118,7 +120,7 @@ func outdated(err error) bool {
 }
 
 func (s *step) commit(ctx context.Context, g *grid.Grid, cursors space.ID) error {
-	b, next := g.NewAtomicBatch(), *s.cursor
+	b, next, places := g.NewAtomicBatch(), *s.cursor, engine.Router(g).State().Level >= space.LevelOrdered
 	for i := range s.writes {
 		w := &s.writes[i]
 		writes := w.reason == "" && !w.passed
@@ -126,6 +128,11 @@ func (s *step) commit(ctx context.Context, g *grid.Grid, cursors space.ID) error
 			continue
 		}
 		for _, op := range w.ops(w.def, w.version, s.now) {
+			if places && !w.kind.IsStructure() && (op.Code == space.OpWrite || op.Code == space.OpTake) {
+				// Each line is a transaction of its own for an ordered sink. Otherwise two steps that each have a row
+				// which refers to one in the other would both be refused for good.
+				op.Place = order.Place{Txn: uint32(i), Write: 1}
+			}
 			b.DoIn(s.partition, op) // as it was stored, also where that is older than what its space declares
 		}
 	}
