@@ -13,17 +13,36 @@ const (
 	// partsPause is how long it rests when nothing helps but that others come further.
 	partsPause = 5 * time.Second
 
+	// stalledPatience replaces partsPatience in an ordered sink once no resync is writing. Its stream waits for all resyncs,
+	// so no other row will change, and it retries dead letters by itself.
+	stalledPatience = 2 * time.Second
+
 	minHalvings = 32
 	maxHalvings = 1 << 13 // finds every entry among some thousand
 )
 
 var errParts = errors.New("datapump: entries wait for rows of other partitions, which are being written (nothing to do; what does not come becomes a dead letter)")
 
+// resyncObserver is an InParts that knows of the resyncs of other partitions, on all members.
+type resyncObserver interface {
+	// OthersWriting reports whether one of them has entries that it has not tried yet.
+	OthersWriting(ctx context.Context) (bool, error)
+}
+
 // parts is how far a resync in parts has come.
 type parts struct {
 	waiting  int // entries that the sink does not take yet
 	moved    time.Time
-	halvings int // for the next time
+	halvings int  // for the next time
+	stalled  bool // the last pass has written nothing, and no other resync was writing
+}
+
+// patience returns how long the resync goes on after it came further last.
+func (x *parts) patience() time.Duration {
+	if x.stalled {
+		return stalledPatience
+	}
+	return partsPatience
 }
 
 // came takes note of what is left at now and returns how long to wait.
@@ -52,7 +71,7 @@ func (p *Pump) finishResync(ctx context.Context, f *feed) {
 		p.restResync(f, awaitEvery)
 		return
 	}
-	if !able || r.parts.waiting > 0 && now.Sub(r.parts.moved) > partsPatience {
+	if !able || r.parts.waiting > 0 && now.Sub(r.parts.moved) > r.parts.patience() {
 		p.endResync(f, r.sink.Finish(ctx, r.dead))
 		return
 	}
@@ -61,7 +80,21 @@ func (p *Pump) finishResync(ctx context.Context, f *feed) {
 		p.endResync(f, err)
 		return
 	}
-	p.restResync(f, r.parts.came(waiting, p.cfg.Now()))
+	pause := r.parts.came(waiting, p.cfg.Now())
+	if r.parts.stalled = pause == partsPause && p.waitsAlone(ctx, sink); r.parts.stalled {
+		pause = awaitEvery
+	}
+	p.restResync(f, pause)
+}
+
+// waitsAlone reports whether nothing will write the rows that a resync waits for.
+func (p *Pump) waitsAlone(ctx context.Context, sink InParts) bool {
+	o, ok := sink.(resyncObserver)
+	if !ok || p.cfg.Ordering == nil {
+		return false
+	}
+	writing, err := o.OthersWriting(ctx)
+	return err == nil && !writing
 }
 
 // restResync has a resync go on after a pause.

@@ -137,6 +137,12 @@ func (f *Filtered) BeginResync(ctx context.Context, to datapump.Target) (datapum
 	return &filteredResync{Resync: r, f: f, partition: to.Partition}, nil
 }
 
+// KeepsRows reports whether the sink says that it keeps rows which have no entry.
+func (f *Filtered) KeepsRows() bool {
+	k, ok := f.FullSink.(interface{ KeepsRows() bool })
+	return ok && k.KeepsRows()
+}
+
 type filteredResync struct {
 	datapump.Resync
 	f         *Filtered
@@ -214,4 +220,14 @@ func (r *filteredResync) FinishPart(ctx context.Context, dead []datapump.DeadLet
 		return 0, err
 	}
 	return parts.FinishPart(ctx, letters, halvings)
+}
+
+// OthersWriting forwards to the sink. One that cannot tell may be waiting for others.
+func (r *filteredResync) OthersWriting(ctx context.Context) (bool, error) {
+	if o, ok := r.Resync.(interface {
+		OthersWriting(ctx context.Context) (bool, error)
+	}); ok {
+		return o.OthersWriting(ctx)
+	}
+	return true, nil
 }

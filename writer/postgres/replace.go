@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -65,6 +66,17 @@ func (r *resync) replace(s *session, x *pass) error {
 		}
 	}
 	return r.write(s, x, known)
+}
+
+// OthersWriting reports whether a resync of another partition is under way that has not had a pass yet. A pass that leaves
+// entries waiting also leaves an empty digest.
+func (r *resync) OthersWriting(ctx context.Context) (writing bool, err error) {
+	err = r.w.transact(ctx, func(s *session) error {
+		query := fmt.Sprintf(`SELECT EXISTS (SELECT FROM %[1]s.watermark w LEFT JOIN %[1]s.content c USING (sink, partition)
+			WHERE w.sink = %[2]s AND w.partition <> $1 AND w.build_history <> '' AND c.digest IS DISTINCT FROM '')`, s.sql.schema, s.sql.sink)
+		return s.tx.QueryRow(ctx, query, int16(r.to.Partition)).Scan(&writing)
+	})
+	return writing, err
 }
 
 // clear removes the rows of the partition that are not put aside.
