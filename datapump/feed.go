@@ -153,7 +153,7 @@ func (c *cursor) refused(err error, policy refusal) bool {
 		c.retry.fail(policy.now, policy.chance)
 	case errors.As(err, &foreign):
 		c.err = err
-		if !policy.takeover && !foreign.Stored.History.IsZero() && !policy.descends(foreign.Stored) {
+		if !policy.takeover && (errors.Is(err, ErrMissed) || !foreign.Stored.History.IsZero() && !policy.descends(foreign.Stored)) {
 			c.state = Stopped
 			break
 		}

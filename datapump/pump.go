@@ -334,6 +334,8 @@ func (p *Pump) Flush(ctx context.Context) error {
 			switch {
 			case f == nil || f.history != t.History:
 				return false, ErrRemoved
+			case f.missed():
+				return false, f.err
 			case !f.has(t.Seq), f.owed.due:
 				done = false
 			}

@@ -52,8 +52,10 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 }
 
 // operateRound asks every member once. It returns the partitions that were handled, and one of the
-// errors, preferring a permanent one.
+// errors, preferring a permanent one. A conflict ends the round: the other members may be waiting for the one that has it.
 func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.PartitionID, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	members := g.router.State().Members
@@ -75,6 +77,12 @@ func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.Part
 			mu.Lock()
 			defer mu.Unlock()
 			done = append(done, some...)
+			if errors.Is(err, ErrConflict) {
+				return
+			}
+			if errors.Is(failed, ErrConflict) {
+				cancel()
+			}
 			var put *cluster.NotLeaderError
 			if failed != nil && (err == nil || !errors.As(failed, &put) && !errors.Is(failed, ErrUnavailable) && !errors.Is(failed, ErrNotFound)) {
 				err = fmt.Errorf("member %s: %w", members[i].ID, failed)

@@ -87,6 +87,8 @@ type openSink struct {
 	released func() error
 	// sealed, if not nil, does the same for each batch.
 	sealed func() error
+	// fence, if not nil, is called instead of the Fence of the sink.
+	fence func(context.Context, datapump.Sink, datapump.Fence) (datapump.Standing, error)
 
 	mu   sync.Mutex // held while it is opened
 	sink datapump.Sink
@@ -158,6 +160,9 @@ func (o *openSink) Fence(ctx context.Context, f datapump.Fence) (datapump.Standi
 	s, err := o.writable(ctx)
 	if err != nil {
 		return datapump.Standing{}, err
+	}
+	if o.fence != nil {
+		return o.fence(ctx, s, f)
 	}
 	return s.Fence(ctx, f)
 }

@@ -96,6 +96,10 @@ func (m *Member) Close() error {
 		b.Finish()
 		b.Close()
 	}
+	if m.record != nil {
+		marks := m.sinks.Watermarks()
+		m.record.leaving.Store(new(func(ctx context.Context) error { return m.sinks.noteQuiet(ctx, marks) }))
+	}
 	return errors.Join(m.Node.Close(), m.closePumps())
 }
 

@@ -148,7 +148,7 @@ func refusal(err error) error {
 		return nil
 	case errors.Is(err, datapump.ErrNoLetter):
 		return &space.Error{Code: space.CodeNotFound, Detail: err.Error()}
-	case errors.As(err, &refused), errors.Is(err, datapump.ErrParked):
+	case errors.As(err, &refused), errors.Is(err, datapump.ErrParked), errors.Is(err, datapump.ErrMissed):
 		return &space.Error{Code: space.CodeConflict, Detail: err.Error()}
 	case errors.Is(err, datapump.ErrRemoved), errors.Is(err, datapump.ErrClosed):
 		return fmt.Errorf("%w: %w", cluster.ErrUnavailable, err) // another member leads now

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/datapump"
@@ -38,6 +39,10 @@ type record struct {
 	reserve int64 // the free space that writes leave on the disk
 	// boundTo is the cluster of the last Bind; nil before the first.
 	boundTo atomic.Pointer[cluster.ClusterID]
+	// attached has a cluster.StoreSource for the space.PartitionID of each replica.
+	attached sync.Map
+	// leaving, if not nil, is called by Leave.
+	leaving atomic.Pointer[func(context.Context) error]
 }
 
 var (
@@ -407,11 +412,15 @@ func (r *record) Browse(ctx context.Context, p space.PartitionID, id space.ID, b
 
 // Attach implements cluster.Store.
 func (r *record) Attach(p space.PartitionID, src cluster.StoreSource) error {
+	r.attached.Store(p, src)
 	return r.pump.Add(p, pumpSource{src})
 }
 
 // Detach implements cluster.Store.
-func (r *record) Detach(p space.PartitionID) { r.pump.Remove(p) }
+func (r *record) Detach(p space.PartitionID) {
+	r.attached.Delete(p)
+	r.pump.Remove(p)
+}
 
 // Forget removes a partition that is not attached, and returns when that is durable.
 func (r *record) Forget(p space.PartitionID) error {
@@ -436,13 +445,17 @@ func (r *record) Watermarks() map[space.PartitionID]space.Seq {
 func (r *record) Flush(ctx context.Context) error { return r.pump.Flush(ctx) }
 
 // Leave implements cluster.Store.
-func (r *record) Leave(_ context.Context, all []cluster.Unfinished) error {
+func (r *record) Leave(ctx context.Context, all []cluster.Unfinished) error {
 	left := make(map[space.PartitionID]*store.Unfinished, len(all))
 	for i := range all {
 		u := &all[i]
 		left[u.Partition] = &store.Unfinished{At: u.At, Index: u.Index, Clock: u.Clock, Transactions: u.Transactions}
 	}
-	return r.store.Leave(left)
+	err := r.store.Leave(left)
+	if leaving := r.leaving.Load(); err == nil && leaving != nil {
+		err = (*leaving)(ctx)
+	}
+	return err
 }
 
 // pumpSource is a partition of the cluster as the pump wants it.

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
 	"github.com/spacegrid/spacegrid/grid/internal/catchup"
+	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
@@ -52,7 +53,7 @@ func (s *sinks) catchUps() (all []connector.Connector) {
 	state := node.Router().State()
 	pending := backups.PendingOf(state)
 	for _, def := range state.Sinks {
-		if _, known := s.kinds[def.Kind]; known && !def.Paused && pending.HasSink(def.ID) {
+		if _, known := s.kinds[def.Kind]; known && !def.Paused && pending.HasSink(def.ID) && pending.Sinks[def.ID] != readers.Reloading {
 			all = append(all, connector.Connector{
 				Name: "catch-up/" + def.Name, Revision: strconv.Itoa(int(def.ID)) + " " + def.Config,
 				Run: func(ctx context.Context, term uint64) error {

@@ -155,6 +155,9 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 	var pump *datapump.Pump // it opens the sink when it first has something for it
 	sink, cfg := s.pumpConfig(def, func() { pump.Refence() })
 	sink.released = func() error { return s.checkReleased(def.ID) }
+	sink.fence = func(ctx context.Context, opened datapump.Sink, f datapump.Fence) (datapump.Standing, error) {
+		return s.fence(ctx, def.ID, opened, f)
+	}
 	var err error
 	if pump, err = datapump.Open(cfg); err != nil {
 		return nil, err

@@ -17,6 +17,9 @@ import (
 // The readers of a restored grid are paused. In a drill they would take the replication slots of the original grid, and a
 // look-up would return rows that a sink has yet to bring up to date.
 
+// Reloading is the text of a sink that is pending only while its reader empties its spaces. It has no backup to catch up from.
+const Reloading = "grid: the reader is emptying its spaces, to load them from the tables"
+
 // pause says whether a reader has been waiting since a restore, and whether it must reload its tables first.
 type pause struct{ paused, reload bool }
 
@@ -54,13 +57,22 @@ func (r *run) unload(ctx context.Context, db *database) error {
 	return ctx.Err()
 }
 
-// resume answers source.DoResume and source.DoReload. The former leaves a reader with a sink to that sink's catch-up.
+// resume answers source.DoResume and source.DoReload. The former leaves a reader with a sink to that sink's catch-up. The latter
+// also takes a reader whose sink a cold start has stopped, and pauses it first.
 func (m *Manager) resume(ctx context.Context, q *Request) error {
 	reader, err := m.named(q.Reader)
 	if err != nil {
 		return err
 	}
+	stopped := q.Do == source.DoReload && reader.Sink != 0 && !pauseOf(m.router.State(), reader).paused &&
+		source.CheckMissed(ctx, m.Grid.FlushSink, reader.Name) != nil
 	return backups.EditPending(ctx, m.Node, func(p *backup.Pending) {
+		if stopped {
+			if p.Sinks == nil {
+				p.Sinks = map[space.SinkID]string{}
+			}
+			p.Sinks[reader.Sink] = Reloading
+		}
 		switch {
 		case reader.Sink == 0:
 			p.ReleaseReader(reader.Number, 0)
@@ -146,6 +158,7 @@ func (v *verifier) each(ctx context.Context, ops []space.Op, done func(*space.Op
 		switch {
 		case err == nil:
 			done(&ops[i], c.Reply.Results[0].Version)
+		case errors.Is(err, space.CodeClaimed.Err()): // a claim or a delay hides the entry from reads, but it exists
 		case !errors.Is(err, space.ErrConflict) && !errors.Is(err, space.ErrExists) && !errors.Is(err, space.ErrNotFound):
 			return err
 		}

@@ -64,7 +64,9 @@ func ResumeReader(ctx context.Context, g *grid.Grid, name string, keep source.Ow
 	case keep == source.OwnerGrid:
 		pruned, err = keepGrid(ctx, g, name)
 	default:
-		err = resumeSink(ctx, g, name)
+		if err = resumeSink(ctx, g, name); err == nil {
+			err = source.CheckMissed(ctx, g.FlushSink, name)
+		}
 	}
 	if err != nil {
 		return pruned, err
@@ -77,7 +79,7 @@ func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
 	if err != nil {
 		return err
 	}
-	if !pending.HasSink(r.Sink) {
+	if !pending.HasSink(r.Sink) && source.CheckMissed(ctx, g.FlushSink, r.Name) == nil {
 		return &space.Error{
 			Code: space.CodeConflict, Detail: "reader " + r.Name + " is not paused, so its spaces may have writes that the tables lack",
 			Hint: "nothing was changed; spacegrid reader resume " + r.Name + " waits for it, and spacegrid reader verify compares both sides",
