@@ -58,8 +58,8 @@ func (r *rig) startShape(s gridShape) {
 	r.startMembers()
 }
 
-// injectFaults kills members and the database, moves partitions and pauses the sink, in turn, until the result is called.
-func (r *rig) injectFaults(s gridShape, random *rand.Rand) (stop func() int) {
+// injectFaults kills members and the database, moves partitions and pauses the sinks, in turn, until the result is called.
+func (r *rig) injectFaults(s gridShape, random *rand.Rand, sinks ...string) (stop func() int) {
 	load, count := labtest.NewLoad(r.TB), 0
 	load.Repeat(*faultPause, func(n int) error {
 		count++
@@ -74,10 +74,9 @@ func (r *rig) injectFaults(s gridShape, random *rand.Rand) (stop func() int) {
 			time.Sleep(faultTime / 2)
 			return errors.Join(m.Start(), r.members.AwaitWhole(ctx))
 		case 1:
-			_, err := r.try("pump", "pause", shopSink)
+			err := r.eachSink("pause", sinks)
 			time.Sleep(faultTime)
-			_, resumed := r.try("pump", "resume", shopSink)
-			return errors.Join(err, resumed)
+			return errors.Join(err, r.eachSink("resume", sinks))
 		case 2:
 			_, _ = r.try("scale", "move", strconv.Itoa(random.IntN(12)), strconv.Itoa(1+random.IntN(s.groups))) // it may be there already
 			return nil
@@ -88,6 +87,14 @@ func (r *rig) injectFaults(s gridShape, random *rand.Rand) (stop func() int) {
 		load.Stop()
 		return count
 	}
+}
+
+func (r *rig) eachSink(verb string, sinks []string) (failed error) {
+	for _, sink := range sinks {
+		_, err := r.try("pump", verb, sink)
+		failed = errors.Join(failed, err)
+	}
+	return failed
 }
 
 // leaderOfGroup1 returns the host of ordered sinks, or otherwise if there is none at the moment.
@@ -102,7 +109,8 @@ func (r *rig) leaderOfGroup1(otherwise *lab.Member) *lab.Member {
 }
 
 // Drawn transactions go through the grid, from several clients in turn, and as SQL to a copy of the schema. Afterwards all
-// tables are equal: also those that only cascades and triggers write, and the order in which triggers have fired.
+// tables are equal: also those that only cascades and triggers write, and the order in which triggers have fired. Meanwhile
+// leases end beside writes to another space, and entries are evicted. Their rows are deleted after all earlier writes.
 func TestDatabaseEndsAsIfItHadRunTheTransactions(t *testing.T) {
 	seed := *oracleSeed
 	if seed == 0 {
@@ -125,7 +133,8 @@ func runOracle(r, copied *rig, shape gridShape, schema *drawnSchema, txns int) {
 	r.cli("reader", "wait", "shop")
 	r.cli("space", "create", progressSpace, "--shape", "bytes")
 	clients := []*grid.Grid{r.dial(), r.dial(), r.dial()}
-	stop := r.injectFaults(shape, rand.New(rand.NewPCG(schema.Uint64(), 0)))
+	removals := r.startRemovals()
+	stop := r.injectFaults(shape, rand.New(rand.NewPCG(schema.Uint64(), 0)), shopSink, removalSink)
 	done := 0
 	copied.session(func(conn *pgx.Conn) error {
 		if _, err := conn.Exec(r.Context(), "SET synchronous_commit = off"); err != nil {
@@ -147,6 +156,7 @@ func runOracle(r, copied *rig, shape gridShape, schema *drawnSchema, txns int) {
 		return nil
 	})
 	r.Logf("%d transactions, %d faults", done, stop())
+	removals.check()
 	r.flush()
 	r.requireNoLetters()
 	queries := []string{"SELECT what FROM audit ORDER BY id"}
@@ -276,7 +286,7 @@ func TestSumNeverShowsHalfATransfer(t *testing.T) {
 					return nil
 				})
 			}
-			stop := r.injectFaults(shape, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+			stop := r.injectFaults(shape, rand.New(rand.NewPCG(rand.Uint64(), 0)), shopSink)
 			states := r.readSums(*sumReads / len(gridShapes))
 			faults := stop()
 			load.Stop()
