@@ -17,6 +17,17 @@ import (
 // catalogStamp changes with every change to a column of the table $1.
 const catalogStamp = "SELECT coalesce(string_agg(xmin::text, ' ' ORDER BY attnum), '') FROM pg_attribute WHERE attrelid = to_regclass($1)"
 
+// factsQuery reads catalogStamp and the tableFacts of the table $1.
+const factsQuery = `SELECT (` + catalogStamp + `), quote_ident(current_user), coalesce(has_table_privilege(to_regclass($1), 'DELETE'), false),
+	ARRAY(SELECT attname::text FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation WHERE attrelid = to_regclass($1) AND NOT collisdeterministic)`
+
+// tableFacts is what bind needs besides the description of a table.
+type tableFacts struct {
+	role      string
+	canDelete bool
+	collated  []string // the columns with a nondeterministic collation
+}
+
 // existingTable is the part of a layout that only a mapping with Existing has. Such a table has no
 // columns of the sink, so rows are found by their keys alone. Values are sent in text form.
 type existingTable struct {
@@ -26,6 +37,7 @@ type existingTable struct {
 	// ofReader says that a reader loads the table. fields has the names of the fields that are written or computed.
 	ofReader bool
 	fields   map[string]bool
+	spelling keySpelling
 }
 
 // problemList collects what is wrong with one table, so that a single error tells all of it.
@@ -57,7 +69,8 @@ func joinErrors(first, second error) error {
 // lists all that is wrong.
 func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 	x, m := l.existing, l.existing.mapping
-	if err := tx.QueryRow(ctx, catalogStamp, l.table.quoted()).Scan(&x.stamp); err != nil {
+	var facts tableFacts
+	if err := tx.QueryRow(ctx, factsQuery, l.table.quoted()).Scan(&x.stamp, &facts.role, &facts.canDelete, &facts.collated); err != nil {
 		return err
 	}
 	t, err := pgtable.Describe(ctx, tx, l.table.quoted())
@@ -77,9 +90,7 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 	}
 	l.bindColumns(t, identifying, &wrong)
 	if !readOnly {
-		if err := l.checkPrivileges(ctx, tx, t, &wrong); err != nil {
-			return err
-		}
+		l.checkPrivileges(t, &facts, &wrong)
 	}
 	if err := wrong.err(l.table); err != nil {
 		return err
@@ -89,8 +100,11 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 			l.keys = append(l.keys, i)
 		}
 	}
-	x.codec, err = pgtable.NewCodec(t, pgtable.Options{Key: key, Routing: m.Routing, Columns: key})
-	return err
+	if x.codec, err = pgtable.NewCodec(t, pgtable.Options{Key: key, Routing: m.Routing, Columns: key}); err != nil {
+		return err
+	}
+	l.oid, x.spelling = t.OID, spellingOf(x.codec, facts.collated)
+	return nil
 }
 
 // chooseKey returns the key columns: those of the mapping, or else the table's own.
@@ -151,12 +165,7 @@ func (l *layout) bindColumns(t *pgtable.Table, identifying []string, wrong *prob
 	}
 }
 
-func (l *layout) checkPrivileges(ctx context.Context, tx pgx.Tx, t *pgtable.Table, wrong *problemList) error {
-	var role string
-	var canDelete bool
-	if err := tx.QueryRow(ctx, "SELECT quote_ident(current_user), has_table_privilege($1::oid, 'DELETE')", t.OID).Scan(&role, &canDelete); err != nil {
-		return err
-	}
+func (l *layout) checkPrivileges(t *pgtable.Table, facts *tableFacts, wrong *problemList) {
 	var missing []string
 	need := func(privilege string, has bool) {
 		if !has && !slices.Contains(missing, privilege) {
@@ -168,24 +177,27 @@ func (l *layout) checkPrivileges(ctx context.Context, tx pgx.Tx, t *pgtable.Tabl
 		need("INSERT", c.catalog.CanInsert)
 		need("UPDATE", c.catalog.CanUpdate)
 	}
-	need("DELETE", canDelete || l.keeps && len(l.causes) == 0)
+	need("DELETE", facts.canDelete || l.keeps && len(l.causes) == 0)
 	if list := strings.Join(missing, ", "); list != "" {
-		wrong.add(fmt.Sprintf("role %s lacks the privileges %s", role, list), fmt.Sprintf("run: GRANT %s ON %s TO %s", list, t.SQL(), role))
+		wrong.add(fmt.Sprintf("role %s lacks the privileges %s", facts.role, list), fmt.Sprintf("run: GRANT %s ON %s TO %s", list, t.SQL(), facts.role))
 	}
-	return nil
 }
 
 // checkUnaltered fails with a *SchemaError if the table's columns have changed since bind. The next
-// call then reads the catalog again, so no row is written by an outdated description.
-func (l *layout) checkUnaltered(s *session) error {
-	if l.existing == nil {
+// call then reads the catalog again, so no row is written by an outdated description. It also finds
+// out whether the table may skip rows.
+func (set *rowSet) checkUnaltered(s *session) error {
+	if set.existing == nil {
 		return nil
 	}
 	var stamp string
-	if err := s.tx.QueryRow(s.ctx, catalogStamp, l.table.quoted()).Scan(&stamp); err != nil || stamp == l.existing.stamp {
+	err := s.tx.QueryRow(s.ctx, "SELECT ("+catalogStamp+`), coalesce(row_security_active(to_regclass($1)), false), EXISTS (
+		SELECT FROM pg_class c WHERE oid = to_regclass($1) AND (relhassubclass OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal)))`,
+		set.table.quoted()).Scan(&stamp, &set.skips.policies, &set.skips.triggers)
+	if err != nil || stamp == set.existing.stamp {
 		return err
 	}
-	return &SchemaError{Table: l.table.String(), Problem: "its columns have changed", Hint: "the sink reads them again and retries"}
+	return &SchemaError{Table: set.table.String(), Problem: "its columns have changed", Hint: "the sink reads them again and retries"}
 }
 
 func quoteList(names []string) string {

@@ -8,11 +8,39 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
+
+// keySpelling says how far an existing table takes different keys for the same.
+type keySpelling uint8
+
+const (
+	// spellingExact needs no check by the server.
+	spellingExact keySpelling = iota
+	// spellingRounded is that of dates and times, whose keys are checked when a row is inserted or deleted.
+	spellingRounded
+	// spellingAmbiguous lets a key find the row of another, as 1.5 finds 1.50, so every write is checked.
+	spellingAmbiguous
+)
+
+// spellingOf returns the keySpelling of a table. collated are its columns with a nondeterministic collation.
+func spellingOf(codec *pgtable.Codec, collated []string) keySpelling {
+	ambiguous := slices.ContainsFunc(codec.Columns, func(c pgtable.Column) bool {
+		temporal := c.Type.Cast == "date" || strings.HasPrefix(c.Type.Cast, "timestamp")
+		return slices.Contains(collated, c.Name) || !c.Type.ExactInKeys() && !temporal
+	})
+	switch {
+	case ambiguous:
+		return spellingAmbiguous
+	case codec.ExactKeys():
+		return spellingExact
+	}
+	return spellingRounded
+}
 
 // keyTable returns the column values of keys as parameters, a FROM item x over them, and the
 // condition that joins x to the existing table t. x.n is the position of the key, from 1. A key that
@@ -65,11 +93,10 @@ func (l *layout) keyOf(row [][]byte) []byte {
 }
 
 // storedAs returns the keys that are spelled exactly as the key of the row that they find. Only the
-// server knows that 1.5 and 1.50 are one numeric; two entries must not share its row. For types that
-// the codec checks by itself, it returns all keys without a query.
+// server knows that 1.5 and 1.50 are one numeric; two entries must not share its row.
 func (l *layout) storedAs(s *session, keys [][]byte) ([][]byte, error) {
-	if len(keys) == 0 || l.existing.codec.ExactKeys() {
-		return keys, nil
+	if len(keys) == 0 {
+		return nil, nil
 	}
 	params, from, match := l.keyTable(keys)
 	var same [][]byte
@@ -83,14 +110,22 @@ func (l *layout) storedAs(s *session, keys [][]byte) ([][]byte, error) {
 }
 
 // deleteKeys deletes the rows of an existing table that have these keys.
-func (l *layout) deleteKeys(s *session, keys [][]byte) error {
-	keys, err := l.storedAs(s, keys)
+func (l *layout) deleteKeys(s *session, keys [][]byte, skips rowSkipping) (err error) {
+	if l.existing.spelling != spellingExact {
+		keys, err = l.storedAs(s, keys)
+	}
 	if err != nil || len(keys) == 0 {
 		return err
 	}
 	params, from, match := l.keyTable(keys)
-	_, err = s.exec(fmt.Sprintf("DELETE FROM %s t USING %s WHERE %s", l.table.quoted(), from, match), params...)
-	return err
+	deleted, err := s.exec(fmt.Sprintf("DELETE FROM %s t USING %s WHERE %s", l.table.quoted(), from, match), params...)
+	if err != nil || deleted == int64(len(keys)) || !skips.possible() {
+		return err
+	}
+	if keys, err = l.storedAs(s, keys); err != nil || len(keys) == 0 {
+		return err
+	}
+	return s.skipped(l, skips, verbDelete, keys[0])
 }
 
 // deleteAbsent deletes the rows of an existing table whose keys belong to the partitions, except
@@ -112,7 +147,11 @@ func (l *layout) deleteAbsent(s *session, def *space.Definition, partitions []in
 		return err
 	}
 	s.w.log.Info("postgres: deleting rows that have no entry, as delete_on says", "sink", s.w.cfg.Name, "table", l.table.String(), "rows", len(keys))
-	return l.deleteKeys(s, keys)
+	set := newRowSet(l)
+	if err := set.checkUnaltered(s); err != nil {
+		return err
+	}
+	return l.deleteKeys(s, keys, set.skips)
 }
 
 // succeededTogether reports whether a space that is Together has taken the place of a dropped one. Its rows
@@ -126,16 +165,41 @@ func (l *layout) succeededTogether(s *session, dropped space.ID) (bool, error) {
 // selectText calls fn with the text forms of each row of a query. The settings that fix those forms
 // are rolled back afterwards: defaults and triggers must see the database's own time zone.
 func (s *session) selectText(sql string, params [][]byte, fn func(row [][]byte)) error {
-	savepoint, err := s.tx.Begin(s.ctx)
-	if err != nil {
-		return err
+	return s.selectAll([]query{{sql, params, allBinary}}, true, func(_ int, row [][]byte) { fn(row) })
+}
+
+// query is a statement with its parameters and their formats.
+type query struct {
+	sql     string
+	params  [][]byte
+	formats []int16
+}
+
+// selectAll runs queries in one round trip, and calls fn with the position of the query and each of its rows. With
+// fixed, they run in a savepoint under the settings of selectText, and an error leaves the transaction usable.
+func (s *session) selectAll(queries []query, fixed bool, fn func(query int, row [][]byte)) error {
+	const rollback, release = "ROLLBACK TO SAVEPOINT grid_settings", "RELEASE SAVEPOINT grid_settings"
+	first := 0
+	if fixed {
+		before := []query{{sql: "SAVEPOINT grid_settings"}, {sql: pgtable.SetLocal()}}
+		first, queries = len(before), slices.Concat(before, queries, []query{{sql: rollback}, {sql: release}})
 	}
-	if _, err = s.tx.Exec(s.ctx, pgtable.SetLocal()); err == nil {
-		result := s.tx.Conn().PgConn().ExecParams(s.ctx, sql, params, nil, allBinary, nil)
-		for result.NextRow() {
-			fn(result.Values())
+	b := &pgconn.Batch{}
+	for _, q := range queries {
+		b.ExecParams(q.sql, q.params, nil, q.formats, nil)
+	}
+	results := s.tx.Conn().PgConn().ExecBatch(s.ctx, b)
+	for i := -first; results.NextResult(); i++ {
+		rows := results.ResultReader()
+		for i >= 0 && rows.NextRow() {
+			fn(i, rows.Values())
 		}
-		_, err = result.Close()
+		_, _ = rows.Close() // results has the error
 	}
-	return joinErrors(err, savepoint.Rollback(s.ctx))
+	err := results.Close()
+	if err != nil && fixed {
+		_, undone := s.tx.Exec(s.ctx, rollback+"; "+release)
+		return joinErrors(err, undone)
+	}
+	return err
 }

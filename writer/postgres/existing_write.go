@@ -128,17 +128,29 @@ func (set *rowSet) upsertExisting(s *session) error {
 		if result.Err != nil {
 			return result.Err
 		}
+		counts := result.Rows[0]
 		// Only an ordered writer knows of triggers, and it writes whole rows only in a resync.
-		updated := len(result.Rows) == 1 && len(result.Rows[0]) == 1 && string(result.Rows[0][0]) != "0"
-		if updated && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.traits.triggers }) {
+		if len(counts) > 0 && string(counts[0]) != "0" && slices.ContainsFunc(s.layouts(), func(l *layout) bool { return l.traits.triggers }) {
 			s.w.overwrote.Store(true)
 		}
+		if len(counts) > 1 && !bytes.Equal(counts[0], counts[1]) {
+			if err := s.skipped(set.layout, set.skips, verbUpdate, nil); err != nil {
+				return err
+			}
+		}
+	}
+	exact := set.existing.spelling == spellingExact
+	if exact && !set.skips.triggers {
+		return nil
 	}
 	stored, err := set.storedAs(s, set.writtenKeys)
-	if err == nil && len(stored) < len(set.writtenKeys) {
-		return &fault{set.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}
+	switch {
+	case err != nil || len(stored) == len(set.writtenKeys):
+		return err
+	case exact:
+		return s.skipped(set.layout, set.skips, verbInsert, nil)
 	}
-	return err
+	return &fault{set.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}
 }
 
 // upsertStatement returns the statement that writes the rows with the given patterns.
@@ -146,21 +158,26 @@ func (set *rowSet) upsertExisting(s *session) error {
 // INSERT … ON CONFLICT would not do: for a row that exists it still checks NOT NULL on the columns
 // that are left out, draws from sequences and fires insert triggers. The UPDATE and the INSERTs here
 // share a snapshot, so a row that another client inserts meanwhile is a unique violation, which is
-// retried. Rows that would not change are not updated.
-func (l *layout) upsertStatement(patterns []string) string {
-	var set, differs []string
+// retried. Rows that would not change are not updated. The result has the number of updated rows, and
+// if the table may skip some, the number of those that differed.
+func (set *rowSet) upsertStatement(patterns []string) string {
+	l := set.layout
+	var assignments, differs []string
 	for i, c := range l.columns {
 		if name := quote(c.name); !l.isKey(i) && !c.catalog.AlwaysIdentity {
-			set = append(set, fmt.Sprintf("%s = CASE WHEN %s THEN w.%[1]s ELSE t.%[1]s END", name, l.sets(i)))
+			assignments = append(assignments, fmt.Sprintf("%s = CASE WHEN %s THEN w.%[1]s ELSE t.%[1]s END", name, l.sets(i)))
 			differs = append(differs, l.sets(i)+" AND "+c.differsFrom("w."+name))
 		}
 	}
 	table, sameKey, sql := l.table.quoted(), l.sameKey("t"), l.wanted()
 	last := " SELECT"
-	if len(set) > 0 {
-		sql += fmt.Sprintf(", grid_updated AS (UPDATE %s t SET %s FROM grid_wanted w WHERE %s AND grid_mask LIKE ANY ('{%s}') AND (%s) RETURNING 1)",
-			table, strings.Join(set, ", "), sameKey, strings.Join(patterns, ","), strings.Join(differs, " OR "))
-		last += " count(*) FROM grid_updated" // runs the update first, which may free unique values
+	if len(assignments) > 0 {
+		due := fmt.Sprintf("%s AND grid_mask LIKE ANY ('{%s}') AND (%s)", sameKey, strings.Join(patterns, ","), strings.Join(differs, " OR "))
+		sql += fmt.Sprintf(", grid_updated AS (UPDATE %s t SET %s FROM grid_wanted w WHERE %s RETURNING 1)", table, strings.Join(assignments, ", "), due)
+		if last += " count(*)"; set.skips.possible() {
+			last += fmt.Sprintf(", (SELECT count(*) FROM %s t, grid_wanted w WHERE %s)", table, due)
+		}
+		last += " FROM grid_updated" // runs the update first, which may free unique values
 	}
 	for n, pattern := range patterns {
 		var names []string

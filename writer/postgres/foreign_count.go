@@ -48,7 +48,7 @@ type rowCensus struct {
 func (w *Writer) ForeignRowWarnings() []string {
 	w.census.mu.Lock()
 	defer w.census.mu.Unlock()
-	all := slices.Concat(w.census.mu.warnings, w.unmapped.warnings())
+	all := slices.Concat(w.census.mu.warnings, w.unmapped.warnings(), w.diverged.warnings())
 	if w.overwrote.Load() {
 		all = append(all, "a resync has written whole entries in no order, so columns that triggers compute may be wrong (compute them again in SQL)")
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +17,9 @@ import (
 )
 
 // An ordered batch has whole transactions of all partitions. They are written in their order, in one transaction of the
-// database that locks every watermark. ordered_step.go turns them into steps, ordered_plan.go those into statements,
+// database that locks every watermark, unless ordered_split.go needs more.
+//
+// ordered_step.go turns them into steps, ordered_plan.go those into statements,
 // ordered_attempt.go finds what the database refuses, and ordered_held.go keeps that as dead letters.
 
 var _ datapump.OrderedSink = (*Writer)(nil)
@@ -27,6 +30,13 @@ type orderedSession struct {
 	marks map[space.PartitionID]*mark
 	known places
 	held  *heldSet
+	// cascaded counts for each table the rows that were deleted, less the deletes of its own entries.
+	cascaded map[*layout]int64
+	// settled counts the transactions of the grid that have been written or held, and wrote says that one has changed rows.
+	settled int
+	wrote   bool
+	// retryLater says that a dead letter may succeed in another transaction.
+	retryLater bool
 }
 
 // transaction is the changes of one transaction of the grid.
@@ -75,7 +85,7 @@ func (w *Writer) transactOrderedOnce(ctx context.Context, fn func(*orderedSessio
 	var o *orderedSession
 	var blockers *blockerWatch
 	err := w.transact(ctx, func(s *session) (err error) {
-		o = &orderedSession{session: s}
+		o = &orderedSession{session: s, cascaded: map[*layout]int64{}}
 		if err := o.open(); err != nil {
 			return err
 		}
@@ -92,6 +102,9 @@ func (w *Writer) transactOrderedOnce(ctx context.Context, fn func(*orderedSessio
 		return blockers.explain(ctx, err)
 	}
 	w.held.Store(o.held)
+	if w.diverged.addCascaded(o.cascaded); o.retryLater {
+		w.exchangeSoon()
+	}
 	return nil
 }
 
@@ -118,17 +131,28 @@ func (o *orderedSession) open() (err error) {
 
 // applyOrdered is Apply for an ordered batch.
 func (w *Writer) applyOrdered(ctx context.Context, b *datapump.Batch) error {
-	err := w.transactOrdered(ctx, func(o *orderedSession) error { return o.apply(b) })
-	if _, gap := errors.AsType[*datapump.GapError](err); gap {
-		w.setBack("a partition has less than it had")
+	for limit := math.MaxInt; limit > 0; {
+		var next int
+		err := w.transactOrdered(ctx, func(o *orderedSession) (err error) {
+			next, err = o.apply(b, limit)
+			return err
+		})
+		if _, gap := errors.AsType[*datapump.GapError](err); gap {
+			w.setBack("a partition has less than it had")
+		}
+		if err != nil {
+			return err
+		}
+		limit = next
 	}
-	return err
+	return nil
 }
 
-func (o *orderedSession) apply(b *datapump.Batch) error {
+// apply writes at most limit transactions of a batch. It returns the limit for the rest, or 0 if none are left.
+func (o *orderedSession) apply(b *datapump.Batch, limit int) (next int, err error) {
 	ahead, err := o.readAhead()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	var due []dueSection
 	var items []item
@@ -137,7 +161,7 @@ func (o *orderedSession) apply(b *datapump.Batch) error {
 		x := &b.Sections[i]
 		m := cmp.Or(o.marks[x.Partition], new(mark))
 		if err := m.check(x); err != nil {
-			return &datapump.PartitionError{Partition: x.Partition, Err: err}
+			return 0, &datapump.PartitionError{Partition: x.Partition, Err: err}
 		}
 		if x.Through > m.seq {
 			due = append(due, dueSection{x, m.seq})
@@ -147,13 +171,19 @@ func (o *orderedSession) apply(b *datapump.Batch) error {
 			refusals[datapump.LetterID{Partition: x.Partition, Seq: x.Dead[j].Seq}] = x.Dead[j].Reason
 		}
 	}
-	if err := o.writeAll(transactionsOf(items), refusals); err != nil {
-		return err
+	txns := transactionsOf(items)
+	switch err := o.writeAll(txns[:min(limit, len(txns))], refusals); {
+	case errors.Is(err, errNewTransaction):
+		return max(1, o.settled), o.recordPart(txns[:o.settled])
+	case err != nil:
+		return 0, err
+	case limit < len(txns):
+		return 2 * limit, o.recordPart(txns[:limit])
 	}
 	if err := o.writeAhead(ahead); err != nil || len(due) == 0 {
-		return err
+		return 0, err
 	}
-	return o.move(due)
+	return 0, o.move(due)
 }
 
 // transactionsOf groups the changes of a batch by the numbers in their marks, in that order.
@@ -203,6 +233,7 @@ func (o *orderedSession) writeSpaceChanges(txns []*transaction) error {
 	for _, t := range txns {
 		items = append(items, t.items...)
 	}
+	o.settled += len(txns)
 	return o.writeItems(items)
 }
 
@@ -239,8 +270,8 @@ func (o *orderedSession) learnSpace(at place) error {
 	return &datapump.PartitionError{Partition: at.partition, Err: datapump.ErrNewSpace}
 }
 
-// aheadSet has the changes beyond the watermarks that are written already: the last parts of two-phase commits. They are
-// rows of the table stage under build 0, which no resync has.
+// aheadSet has the changes beyond the watermarks that are written already: the last parts of two-phase commits, and
+// the first part of a batch that is split. They are rows of the table stage under build 0, which no resync has.
 type aheadSet struct {
 	seqs    map[space.PartitionID][]int64
 	changed map[space.PartitionID]bool

@@ -1,12 +1,15 @@
 package postgres
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // cascadeError refuses deletes that would change rows for which dead letters wait.
@@ -47,9 +50,13 @@ func (o *orderedSession) writeTransactions(txns []*transaction) error {
 func (o *orderedSession) writeFree(txns []*transaction) error {
 	if len(txns) == 1 {
 		err := o.solve(txns[0].steps, nil)
-		if refusal(err) {
+		switch {
+		case o.needsNewTransaction(err):
+			return errNewTransaction
+		case refusal(err):
 			return o.park(txns[0], err)
 		}
+		o.settled++
 		return err
 	}
 	all := make([][]step, len(txns))
@@ -59,6 +66,7 @@ func (o *orderedSession) writeFree(txns []*transaction) error {
 	}
 	err := o.attempt(deletes, nil, func() error { return o.run(all...) })
 	if !refusal(err) {
+		o.settled += len(txns)
 		return err
 	}
 	if err := o.writeFree(txns[:len(txns)/2]); err != nil {
@@ -78,8 +86,9 @@ func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() er
 	if deletes {
 		guarded = o.held.referringRows(own)
 	}
-	return o.within(func() error {
-		before, err := o.probe(guarded)
+	cascaded := maps.Clone(o.cascaded)
+	err := o.within(func() error {
+		before, err := o.probe(guarded, true)
 		if err == nil {
 			err = write()
 		}
@@ -89,7 +98,7 @@ func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() er
 		if err != nil || len(before) == 0 {
 			return err
 		}
-		after, err := o.probe(guarded)
+		after, err := o.probe(guarded, true)
 		var changed cascadeError
 		for _, s := range guarded {
 			if g := o.held.groupOf[s.id()]; before[s.row()] != after[s.row()] && !slices.Contains(changed.groups, g) {
@@ -101,6 +110,10 @@ func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() er
 		}
 		return err
 	})
+	if o.wrote = o.wrote || err == nil; err != nil {
+		o.cascaded = cascaded
+	}
+	return err
 }
 
 // solve writes the steps of one transaction, or the net effect of the dead letters in own. Their order may have no valid
@@ -109,7 +122,7 @@ func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() er
 func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
 	deletes := hasDelete(steps)
 	err := o.attempt(deletes, own, func() error { return o.run(steps) })
-	if errors.Is(err, errNoRow) || ofOtherRows(err) && len(steps) > 1 {
+	if errors.Is(err, errNoRow) || (unexpectedRow(err) || ofOtherRows(err)) && len(steps) > 1 {
 		err = o.attempt(deletes, own, func() error { return o.runPostponing(steps) })
 	}
 	for _, null := range []bool{true, false} {
@@ -142,8 +155,10 @@ func (o *orderedSession) runPostponing(steps []step) error {
 			return err
 		}
 	}
-	_, err := o.drain(waiting)
-	return err
+	if _, err := o.drain(waiting); err != nil {
+		return err
+	}
+	return o.checkExposed(exposedRows(steps))
 }
 
 // drain retries steps until none of them succeeds. It returns those that are left and the error of the first, or no steps
@@ -167,7 +182,7 @@ func (o *orderedSession) drain(waiting []step) ([]step, error) {
 			}
 		}
 		if len(left) == len(waiting) {
-			if left = o.insertTogether(left); len(left) == len(waiting) {
+			if left = o.writeTogether(o.writeTogether(left, stepCreate), stepDelete); len(left) == len(waiting) {
 				return left, first
 			}
 		}
@@ -176,48 +191,82 @@ func (o *orderedSession) drain(waiting []step) ([]step, error) {
 	return nil, nil
 }
 
-// runOne writes one step in a savepoint. An update that a trigger has skipped is no error.
+// runOne writes one step in a savepoint. If an update affects no row, the row tells why.
 func (o *orderedSession) runOne(s step) error {
 	return o.within(func() error {
 		err := o.run([]step{s})
 		if !errors.Is(err, errNoRow) {
 			return err
 		}
-		if found, unknown := o.probe([]*step{&s}); unknown != nil || found[s.row()].exists {
-			return unknown
+		if found, unknown := o.probe([]*step{&s}, false); unknown != nil || !found[s.row()].exists {
+			return cmp.Or(unknown, err)
 		}
-		return err
+		differs, err := o.differs(&s, func(*layoutColumn) bool { return true })
+		if err != nil || !differs {
+			return err
+		}
+		if err := o.skipped(s.layout, s.layout.traits.rowSkipping, verbUpdate, s.change.Key); err != nil {
+			return &stepError{&s, 1, err}
+		}
+		return nil
 	})
 }
 
-// insertTogether tries the inserts among steps as one statement, at whose end foreign keys are checked. That writes rows
-// which refer to each other. It returns the steps that are left.
-func (o *orderedSession) insertTogether(steps []step) []step {
-	var clauses []string
-	var params [][]byte
-	var left []step
-	var inserted []item
-	for i := range steps {
-		s := &steps[i]
-		if s.kind != stepCreate || slices.ContainsFunc(left, func(w step) bool { return w.id() == s.id() }) {
-			left = append(left, *s)
-			continue
+// writeTogether tries the inserts or the deletes among steps as one statement, at whose end foreign keys are checked. That
+// writes rows which refer to each other. It returns the steps that are left.
+func (o *orderedSession) writeTogether(steps []step, kind stepKind) []step {
+	var left, together []step
+	taken := map[entryID]bool{}
+	for _, s := range steps {
+		if s.kind == kind && !taken[s.id()] {
+			together = append(together, s)
+		} else {
+			left = append(left, s)
 		}
-		row, why := s.layout.encode(s, true)
-		if why != nil {
-			return steps
-		}
-		var sql string
-		sql, params = (&statement{step: s, verb: verbInsert, rows: []*rowValues{row}}).text(params)
-		clauses, inserted = append(clauses, fmt.Sprintf("grid_insert%d AS (%s)", i, sql)), append(inserted, s.item)
+		taken[s.id()] = true
 	}
-	if len(clauses) < 2 || o.within(func() error {
-		_, err := o.tx.Conn().PgConn().ExecParams(o.ctx, "WITH "+strings.Join(clauses, ", ")+" SELECT", params, nil, allBinary, nil).Close()
-		return errors.Join(err, o.record(inserted))
-	}) != nil {
+	if len(together) < 2 || o.within(func() error { return o.runTogether(together) }) != nil {
 		return steps // if the database is in trouble, the caller's next statement finds out
 	}
 	return left
+}
+
+// runTogether writes steps of one kind and different rows in one statement, and fails unless all rows are then as meant.
+func (o *orderedSession) runTogether(steps []step) error {
+	var clauses []string
+	var params [][]byte
+	var all []*step
+	var journal []item
+	for i := range steps {
+		s := &steps[i]
+		x := statement{step: s, verb: verbDelete, rows: []*rowValues{s.layout.encodeKey(s)}}
+		if s.kind == stepCreate {
+			row, why := s.layout.encode(s, true)
+			if why != nil {
+				return why
+			}
+			x.verb, x.rows[0] = verbInsert, row
+		}
+		if s.kind == stepCreate || s.change.Op == space.Removed {
+			journal = append(journal, s.item)
+		}
+		var sql string
+		sql, params = x.text(params)
+		clauses, all = append(clauses, fmt.Sprintf("grid_write%d AS (%s)", i, sql)), append(all, s)
+	}
+	return o.countCascades([][]step{steps}, func() error {
+		if _, err := o.tx.Conn().PgConn().ExecParams(o.ctx, "WITH "+strings.Join(clauses, ", ")+" SELECT", params, nil, nil, nil).Close(); err != nil {
+			return err
+		}
+		found, err := o.probe(all, false)
+		if err == nil && slices.ContainsFunc(all, func(s *step) bool { return found[s.row()].asSpelled() != (s.kind == stepCreate) }) {
+			err = errNoRow
+		}
+		if err != nil {
+			return err
+		}
+		return o.record(journal)
+	})
 }
 
 // runAround has the rows give up their unique values first, for constraints that are checked row by row.

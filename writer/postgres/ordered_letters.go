@@ -115,6 +115,7 @@ func (o *orderedSession) eachHeldTransaction(fn func([]heldLetter)) error {
 // park makes dead letters of a transaction. why is its refusal, or nil if it touches a key that has letters. It is then
 // retried together with those, because it may correct them.
 func (o *orderedSession) park(t *transaction, why error) error {
+	o.settled++
 	var behind []*heldGroup
 	if cascade, ok := errors.AsType[*cascadeError](why); ok {
 		behind, why = cascade.groups, nil
@@ -145,7 +146,7 @@ func (o *orderedSession) park(t *transaction, why error) error {
 	if !g.grown || g.attempts >= promptAttempts {
 		return nil
 	}
-	_, err := o.retry(g, false)
+	_, err := o.retry(g, nil)
 	return err
 }
 
@@ -168,12 +169,12 @@ func reasonOf(why error) string {
 }
 
 // retry writes the net effect of a group, and removes its letters. If the database refuses it, that is returned as why, and
-// becomes the group's reason. With whole, updates write all fields and insert a missing row.
-func (o *orderedSession) retry(g *heldGroup, whole bool) (why, err error) {
+// becomes the group's reason. adjust, if not nil, returns the steps to write instead.
+func (o *orderedSession) retry(g *heldGroup, adjust func([]step) []step) (why, err error) {
 	for {
 		steps := netEffect(g)
-		if g.grown, g.attempts = false, g.attempts+1; whole {
-			steps = wholeRows(steps)
+		if g.grown, g.attempts = false, g.attempts+1; adjust != nil {
+			steps = adjust(steps)
 		}
 		why = o.solve(steps, []*heldGroup{g})
 		cascade, cascades := errors.AsType[*cascadeError](why)
@@ -191,7 +192,7 @@ func (o *orderedSession) retry(g *heldGroup, whole bool) (why, err error) {
 		} else if g.reason == reasonOf(why) {
 			return why, nil
 		}
-		g.reason = reasonOf(why)
+		g.reason, o.retryLater = reasonOf(why), o.retryLater || o.needsNewTransaction(why)
 		_, err = o.tx.Exec(o.ctx, o.sql.letterTell, int16(g.fault.Partition), int64(g.fault.Seq), o.letters.reason(g.reason))
 		return why, err
 	}
@@ -243,7 +244,7 @@ func (o *orderedSession) retryEach(groups []*heldGroup) (wrote bool, err error) 
 		if !o.held.groups[g] {
 			continue // it has been joined with another
 		}
-		why, err := o.retry(g, false)
+		why, err := o.retry(g, nil)
 		if err != nil {
 			return false, err
 		}
@@ -305,6 +306,10 @@ func (o *orderedSession) retryExchanges(groups []*heldGroup) (wrote bool, err er
 // settleOrdered is Replay and Drop for an ordered sink. A letter stands for its whole transaction.
 func (w *Writer) settleOrdered(ctx context.Context, id datapump.LetterID, drop bool) error {
 	var why error
+	adjust := forced
+	if drop {
+		adjust = wholeRows
+	}
 	err := w.transactOrdered(ctx, func(o *orderedSession) (err error) {
 		letters, err := o.transactionOf(id)
 		if err == nil && drop {
@@ -312,7 +317,7 @@ func (w *Writer) settleOrdered(ctx context.Context, id datapump.LetterID, drop b
 		}
 		for _, g := range o.groupsOf(letters) {
 			if err == nil && o.held.groups[g] {
-				why, err = o.retry(g, true)
+				why, err = o.retry(g, adjust)
 			}
 		}
 		if err != nil {

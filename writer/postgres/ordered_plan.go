@@ -4,16 +4,27 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// errNoRow refuses an update whose row is not in the table.
-var errNoRow = &fault{"", "the row is not in the table: a cascade or another client has deleted it " +
-	"(replay the letter to write the entry again, or delete the entry)"}
+// These refuse a step because of the row that its key finds.
+var (
+	errNoRow = &fault{"", "the row is not in the table: a cascade or another client has deleted it " +
+		"(replay the letter to write the entry again, or delete the entry)"}
+	errRowExists = &fault{"", "the entry was inserted as new, but the table has a row with its key, which is not overwritten " +
+		"(delete the entry to keep the row, or replay the letter to overwrite it)"}
+	errOtherSpelling = &fault{"", "the key is not spelled as PostgreSQL prints it, and finds the row of another key, " +
+		"which is not overwritten (delete the entry)"}
+)
+
+// unexpectedRow reports whether err is one of those. Rows are looked up before the first statement, so an earlier step may
+// have changed what was found.
+func unexpectedRow(err error) bool {
+	return errors.Is(err, errNoRow) || errors.Is(err, errRowExists) || errors.Is(err, errOtherSpelling)
+}
 
 // stepError is an error together with the change that has caused it.
 type stepError struct {
@@ -32,7 +43,8 @@ func (e *stepError) Unwrap() error { return e.err }
 // one INSERT for each table, parents first, and one UPDATE, in which each row is written once. Every other step ends
 // the run and is a statement of its own.
 type plan struct {
-	o     *orderedSession
+	o *orderedSession
+	// found is what the tables should have after the steps so far.
 	found map[rowID]presence
 
 	statements []statement
@@ -42,8 +54,10 @@ type plan struct {
 	updated map[rowID]*rowValues
 	// unobserved are changes of tables that nothing else depends on. They are written last.
 	unobserved []item
-	// written has the keys that only the server can check, for each table.
-	written map[*layout][][]byte
+	// inserted has the inserts of each table whose keys only the server can check.
+	inserted map[*layout][]*step
+	// unwritten are the inserts and deletes that have affected no row, in tables that may skip one.
+	unwritten []*step
 }
 
 // rowID names a row of an existing table by its entry's key.
@@ -56,13 +70,13 @@ func (s *step) row() rowID { return rowID{s.layout, string(s.change.Key)} }
 
 // run writes the steps of transactions. After an error, the caller must roll back.
 func (o *orderedSession) run(txns ...[]step) error {
-	p := &plan{o: o, inserts: map[*layout][]statement{}, updated: map[rowID]*rowValues{}, written: map[*layout][][]byte{}}
+	p := &plan{o: o, inserts: map[*layout][]statement{}, updated: map[rowID]*rowValues{}, inserted: map[*layout][]*step{}}
 	var unsure []*step
 	var journal []item
 	for _, steps := range txns {
 		for i := range steps {
 			s := &steps[i]
-			if s.kind == stepCreate || s.kind == stepUpsert {
+			if s.needsProbe() {
 				unsure = append(unsure, s)
 			}
 			if o.w.cfg.Journal && s.kind != stepCreated && (s.kind != stepDelete || s.change.Op == space.Removed) {
@@ -71,7 +85,7 @@ func (o *orderedSession) run(txns ...[]step) error {
 		}
 	}
 	var err error
-	if p.found, err = o.probe(unsure); err != nil {
+	if p.found, err = o.probe(unsure, false); err != nil {
 		return err
 	}
 	for n, steps := range txns {
@@ -83,8 +97,28 @@ func (o *orderedSession) run(txns ...[]step) error {
 				return &stepError{&steps[i], 1, err}
 			}
 		}
+		if exposed := exposedRows(steps); len(exposed) > 0 {
+			p.barrier(statement{call: func() error { return o.checkExposed(exposed) }})
+		}
 	}
-	return cmp.Or(o.record(journal), p.send())
+	if err := o.record(journal); err != nil {
+		return err
+	}
+	return o.countCascades(txns, p.send)
+}
+
+// needsProbe reports whether the step's statement depends on what the table has under its key.
+func (s *step) needsProbe() bool {
+	switch s.kind {
+	case stepCreate, stepUpsert:
+		return true
+	case stepDelete:
+		return s.layout.existing.spelling != spellingExact
+	case stepUpdate:
+		return s.layout.existing.spelling == spellingAmbiguous
+	default:
+		return false
+	}
 }
 
 func (p *plan) add(s *step) error {
@@ -100,8 +134,13 @@ func (p *plan) add(s *step) error {
 	case stepCreate, stepUpdate, stepUpsert:
 	}
 	was := p.found[s.row()]
-	if s.kind == stepCreate && was.outside {
+	switch {
+	case was.misspelled:
+		return errOtherSpelling
+	case s.kind == stepCreate && was.outside:
 		return &fault{"", "the table has a row with this key that the reader's where leaves out, and it is not overwritten (delete the entry, and use another key)"}
+	case s.ifAbsent && was.exists:
+		return errRowExists
 	}
 	inserts := s.kind != stepUpdate && !was.exists
 	row, why := s.layout.encode(s, inserts)
@@ -109,8 +148,11 @@ func (p *plan) add(s *step) error {
 		return why
 	}
 	p.o.noteUnmapped(s)
-	if p.found[s.row()] = (presence{exists: true}); s.kind != stepUpdate && !s.layout.existing.codec.ExactKeys() {
-		p.written[s.layout] = append(p.written[s.layout], s.change.Key)
+	if p.found[s.row()] = (presence{exists: true}); inserts && s.layout.existing.spelling != spellingExact {
+		p.inserted[s.layout] = append(p.inserted[s.layout], s)
+	}
+	if inserts && s.kind == stepUpsert && s.layout.traits.cascades {
+		p.o.cascaded[s.layout]-- // an entry gets its row back
 	}
 	if inserts {
 		p.addInsert(row)
@@ -129,16 +171,26 @@ func (p *plan) addCreated(s *step) {
 }
 
 func (p *plan) addDelete(s *step) {
-	l := s.layout
-	p.found[s.row()] = presence{}
-	if !l.existing.codec.ExactKeys() {
-		written := p.written[l] // a row that is gone could not be checked
-		delete(p.written, l)
-		p.barrier(statement{call: func() error { return p.checkSpelling(l, written) }})
-		p.barrier(statement{step: s, call: func() error { return p.deleteSpelled(l, s.change.Key) }})
-	} else if row := l.encodeKey(s); row != nil {
-		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
+	l, was, row := s.layout, p.found[s.row()], s.layout.encodeKey(s)
+	if p.found[s.row()] = (presence{}); row == nil {
+		return
 	}
+	if inserted := p.inserted[l]; len(inserted) > 0 { // a row that is gone could not be checked
+		delete(p.inserted, l)
+		p.barrier(statement{call: func() error { return p.o.checkSpelling(inserted) }})
+	}
+	if l.existing.spelling == spellingExact || was.asSpelled() {
+		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
+		return
+	}
+	// An earlier statement may still make the row, so it is looked up again, together with those of the next deletes.
+	p.endRun()
+	if n := len(p.statements); n > 0 && p.statements[n-1].call != nil && p.statements[n-1].verb == verbDelete {
+		p.statements[n-1].rows = append(p.statements[n-1].rows, row)
+		return
+	}
+	at := len(p.statements)
+	p.barrier(statement{verb: verbDelete, rows: []*rowValues{row}, call: func() error { return p.deleteSpelled(p.statements[at].rows) }})
 }
 
 func (p *plan) addInsert(row *rowValues) {
@@ -206,11 +258,12 @@ func (p *plan) endRun() {
 	p.inserts, p.updates, p.updated = map[*layout][]statement{}, nil, map[rowID]*rowValues{}
 }
 
-// appendJoined appends statements of several rows. A few rows cost less as prepared statements of their own.
+// appendJoined appends statements of several rows. A few rows cost less as prepared statements of their own, and so do
+// updates of fewer rows than the table has partitions.
 func (p *plan) appendJoined(statements []statement) {
 	const fewRows = 4
 	for _, s := range statements {
-		if len(s.rows) > fewRows {
+		if len(s.rows) > fewRows && (s.verb == verbInsert || len(s.rows) > s.step.layout.partitions()) {
 			p.statements = append(p.statements, s)
 			continue
 		}
@@ -231,7 +284,7 @@ func (p *plan) send() error {
 			n = len(rest)
 			fallthrough
 		case n > 0:
-			err = p.o.pipeline(rest[:n])
+			err = p.pipeline(rest[:n])
 		default:
 			if n, err = 1, rest[0].call(); err != nil && rest[0].step != nil {
 				err = &stepError{rest[0].step, 1, err}
@@ -245,37 +298,73 @@ func (p *plan) send() error {
 	if err := p.o.writeItems(p.unobserved); err != nil {
 		return err
 	}
-	for l, keys := range p.written {
-		if err := p.checkSpelling(l, keys); err != nil {
-			return err
+	if err := p.o.checkSpelling(slices.Concat(slices.Collect(maps.Values(p.inserted))...)); err != nil {
+		return err
+	}
+	return p.checkUnwritten()
+}
+
+// checkSpelling refuses inserts whose rows have got another key, as 1.5 becomes 1.50.
+func (o *orderedSession) checkSpelling(inserts []*step) error {
+	found, err := o.probe(inserts, false)
+	if err != nil {
+		return err
+	}
+	for _, s := range inserts {
+		if !found[s.row()].asSpelled() {
+			return &stepError{s, 1, &fault{s.layout.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}}
 		}
 	}
 	return nil
 }
 
-// checkSpelling refuses keys that find the row of another key, as 1.50 finds that of 1.5.
-func (p *plan) checkSpelling(l *layout, keys [][]byte) error {
-	stored, err := l.storedAs(p.o.session, keys)
-	if err == nil && len(stored) < len(keys) {
-		return &fault{l.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}
+// deleteSpelled deletes the rows whose keys are spelled as the entries'. A reader's entry was loaded or written as its row,
+// so if one with another spelling remains, the type of the key has changed.
+func (p *plan) deleteSpelled(rows []*rowValues) error {
+	steps := make([]*step, len(rows))
+	for i, row := range rows {
+		steps[i] = row.step
 	}
-	return err
-}
-
-// deleteSpelled deletes the row whose key is spelled as the entry's. A reader's entry was loaded or written as that row, so
-// if one with another spelling remains, the type of the key has changed.
-func (p *plan) deleteSpelled(l *layout, key []byte) error {
-	keys := [][]byte{key}
-	if err := l.deleteKeys(p.o.session, keys); err != nil || !l.existing.ofReader {
+	found, err := p.o.probe(steps, false)
+	if err != nil {
 		return err
 	}
-	remains := false
-	params, from, match := l.keyTable(keys)
-	err := p.o.selectText(fmt.Sprintf("SELECT 1 FROM %s JOIN %s t ON %s", from, l.table.quoted(), match), params, func([][]byte) { remains = true })
-	if err == nil && remains {
-		return &fault{l.keyColumn().name, "the row stays, because the key is not spelled as PostgreSQL prints it (delete the row in SQL, or drop the letter)"}
+	var deletes []statement
+	for i, s := range steps {
+		if is := found[s.row()]; is.asSpelled() {
+			deletes = append(deletes, statement{step: s, verb: verbDelete, rows: rows[i : i+1]})
+		} else if is.misspelled && s.layout.existing.ofReader {
+			return &stepError{s, 1, &fault{
+				s.layout.keyColumn().name, "the row stays, because the key is not spelled as PostgreSQL prints it (delete the row in SQL, or drop the letter)",
+			}}
+		}
 	}
-	return err
+	if len(deletes) == 0 {
+		return nil
+	}
+	return p.pipeline(deletes)
+}
+
+// checkUnwritten reads the rows of the inserts and deletes that have affected none. Those that are as meant, for instance
+// after a cascade, have not been skipped.
+func (p *plan) checkUnwritten() error {
+	found, err := p.o.probe(p.unwritten, false)
+	if err != nil {
+		return err
+	}
+	for _, s := range p.unwritten {
+		meant, what := p.found[s.row()].exists, verbInsert
+		if s.kind == stepDelete {
+			what = verbDelete
+		}
+		if meant == found[s.row()].asSpelled() || meant != (what == verbInsert) { // or a later step has undone this one
+			continue
+		}
+		if err := p.o.skipped(s.layout, s.layout.traits.rowSkipping, what, s.change.Key); err != nil {
+			return &stepError{s, 1, err}
+		}
+	}
+	return nil
 }
 
 // stepOf returns the step that an error names, or nil.

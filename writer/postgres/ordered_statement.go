@@ -24,6 +24,7 @@ const (
 	verbUpdate
 	verbOverwrite // an update of all fields, which leaves a row alone that has their values
 	verbDelete
+	verbCompare // writes nothing, and returns the rows that an update would change
 )
 
 // statement writes rows of one existing table that have the same mask, or is a call.
@@ -106,8 +107,10 @@ func (l *layout) encodeKey(s *step) *rowValues {
 	return values
 }
 
-// relationOf returns a FROM item w with the values of rows, whose column i is grid_i, and appends its parameters.
-func relationOf(rows []*rowValues, params [][]byte) (string, [][]byte) {
+// relationOf returns a FROM item without an alias that has the values of rows, whose column i is grid_i, and appends its
+// parameters. Their formats are those of formatsOf. With typed, those of one row have the types of their columns, which a
+// prepared statement would keep after a migration.
+func relationOf(rows []*rowValues, params [][]byte, typed bool) (string, [][]byte) {
 	l := rows[0].step.layout
 	var columns, arrays, names []string
 	for i, set := range rows[0].mask {
@@ -116,18 +119,42 @@ func relationOf(rows []*rowValues, params [][]byte) (string, [][]byte) {
 		}
 		name, param := "grid_"+strconv.Itoa(i), "$"+strconv.Itoa(len(params)+1)
 		if len(rows) == 1 {
-			columns, params = append(columns, param+"::text"+l.columns[i].typ.cast+" AS "+name), append(params, rows[0].values[i])
+			if !typed {
+				param += "::text"
+			}
+			columns, params = append(columns, param+l.columns[i].typ.cast+" AS "+name), append(params, rows[0].values[i])
 			continue
 		}
 		columns, arrays, names = append(columns, name+l.columns[i].typ.cast+" AS "+name), append(arrays, param+"::text[]"), append(names, name)
 		params = append(params, columnArray(rows, i))
 	}
 	if len(rows) == 1 {
-		return "(SELECT 1 AS grid_row, " + strings.Join(columns, ", ") + ") w", params
+		return "(SELECT 1 AS grid_row, " + strings.Join(columns, ", ") + ")", params
 	}
-	return fmt.Sprintf("(SELECT grid_row, %s FROM unnest(%s) WITH ORDINALITY AS x(%s, grid_row)) w",
+	return fmt.Sprintf("(SELECT grid_row, %s FROM unnest(%s) WITH ORDINALITY AS x(%s, grid_row))",
 		strings.Join(columns, ", "), strings.Join(arrays, ", "), strings.Join(names, ", ")), params
 }
+
+// formatsOf returns the formats of the parameters of relationOf: text for one row, and binary arrays for several.
+func formatsOf(rows []*rowValues) []int16 {
+	if len(rows) == 1 {
+		return nil
+	}
+	return allBinary
+}
+
+// partitions returns how many an existing table of an ordered sink has, or 0 if they are too few to matter. The planner
+// prunes them only by constants. A join, a cast from text and a generic plan are planned for each.
+func (l *layout) partitions() int {
+	const few = 8
+	if n := len(l.traits.family) - 1; n > few && l.existing.codec.Table.Kind == 'p' {
+		return n
+	}
+	return 0
+}
+
+// prunes reports whether the statement finds its rows in a table of many partitions.
+func (s *statement) prunes() bool { return s.verb != verbInsert && s.step.layout.partitions() > 0 }
 
 func columnArray(rows []*rowValues, column int) []byte {
 	var a array
@@ -138,15 +165,17 @@ func columnArray(rows []*rowValues, column int) []byte {
 	return a.bytes()
 }
 
-// sameColumn returns the SQL condition under which a column has the value of the relation w. prefix qualifies its name.
-func (l *layout) sameColumn(prefix string, i int) string {
-	return prefix + quote(l.columns[i].name) + l.columns[i].typ.cast + " = w.grid_" + strconv.Itoa(i)
+// sameColumn returns the SQL condition under which a column has its value in a relation of relationOf. prefix
+// qualifies its name.
+func (l *layout) sameColumn(prefix, relation string, i int) string {
+	return prefix + quote(l.columns[i].name) + l.columns[i].typ.cast + " = " + relation + ".grid_" + strconv.Itoa(i)
 }
 
 // text returns the SQL of a statement, and appends its parameters.
 func (s *statement) text(params [][]byte) (string, [][]byte) {
 	l := s.step.layout
-	from, params := relationOf(s.rows, params)
+	from, params := relationOf(s.rows, params, s.prunes())
+	from += " w"
 	var names, values, sets, differs, matches []string
 	for i, set := range s.rows[0].mask {
 		if set == 0 {
@@ -154,7 +183,7 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 		}
 		name, value := quote(l.columns[i].name), "w.grid_"+strconv.Itoa(i)
 		if names, values = append(names, name), append(values, value); s.verb == verbDelete || l.isKey(i) {
-			matches = append(matches, l.sameColumn("t.", i))
+			matches = append(matches, l.sameColumn("t.", "w", i))
 		} else {
 			sets, differs = append(sets, name+" = "+value), append(differs, l.columns[i].differsFrom(value))
 		}
@@ -165,29 +194,32 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 		return "INSERT INTO " + table + " (" + strings.Join(names, ", ") + ") OVERRIDING SYSTEM VALUE SELECT " + strings.Join(values, ", ") + " FROM " + from, params
 	case verbUpdate:
 		return "UPDATE " + table + " t SET " + strings.Join(sets, ", ") + " FROM " + from + " WHERE " + where, params
-	case verbOverwrite: // its result has a row for each one that exists
-		return fmt.Sprintf("WITH grid_updated AS (UPDATE %[1]s t SET %[2]s FROM %[3]s WHERE %[4]s AND (%[5]s)) SELECT FROM %[1]s t, %[3]s WHERE %[4]s",
+	case verbOverwrite: // its result has a row for each one that has been updated, or had the values
+		return fmt.Sprintf(`WITH grid_updated AS (UPDATE %[1]s t SET %[2]s FROM %[3]s WHERE %[4]s AND (%[5]s) RETURNING 1)
+			SELECT FROM grid_updated UNION ALL SELECT FROM %[1]s t, %[3]s WHERE %[4]s AND NOT (%[5]s)`,
 			table, strings.Join(sets, ", "), from, where, strings.Join(differs, " OR ")), params
+	case verbCompare:
+		return "SELECT FROM " + table + " t, " + from + " WHERE " + where + " AND (" + strings.Join(append(differs, "false"), " OR ") + ")", params
 	default:
 		return "DELETE FROM " + table + " t USING " + from + " WHERE " + where, params
 	}
 }
 
 // pipeline sends statements without waiting for each result. Those of one row are prepared. The others are planned for
-// their number of rows.
-func (o *orderedSession) pipeline(statements []statement) error {
-	b := &pgconn.Batch{}
+// their number of rows, or for their partition.
+func (p *plan) pipeline(statements []statement) error {
+	o, b := p.o, &pgconn.Batch{}
 	for i := range statements {
 		sql, params := statements[i].text(nil)
-		if len(statements[i].rows) > 1 || !o.w.mayPrepare(sql) {
-			b.ExecParams(sql, params, nil, allBinary, nil)
+		if len(statements[i].rows) > 1 || statements[i].prunes() || !o.w.mayPrepare(sql) {
+			b.ExecParams(sql, params, nil, formatsOf(statements[i].rows), nil)
 			continue
 		}
 		prepared, err := o.tx.Conn().Prepare(o.ctx, sql, sql)
 		if err != nil {
 			return &stepError{statements[i].step, 1, err}
 		}
-		b.ExecPrepared(prepared.Name, params, allBinary, nil)
+		b.ExecPrepared(prepared.Name, params, nil, nil)
 	}
 	results, err := o.tx.Conn().PgConn().ExecBatch(o.ctx, b).ReadAll()
 	for i := range statements {
@@ -195,8 +227,11 @@ func (o *orderedSession) pipeline(statements []statement) error {
 		switch {
 		case err != nil && (i == len(results) || results[i].Err != nil):
 			return &stepError{s.step, len(s.rows), err}
-		case (s.verb == verbUpdate || s.verb == verbOverwrite) && results[i].CommandTag.RowsAffected() < int64(len(s.rows)):
+		case results[i].CommandTag.RowsAffected() >= int64(len(s.rows)):
+		case s.verb == verbUpdate || s.verb == verbOverwrite:
 			return &stepError{s.step, len(s.rows), errNoRow}
+		case s.step.layout.traits.possible():
+			p.unwritten = append(p.unwritten, s.step)
 		}
 	}
 	return err
@@ -215,41 +250,4 @@ func (w *Writer) mayPrepare(sql string) bool {
 	}
 	w.prepared.Store(sql, nil)
 	return true
-}
-
-// presence is what a table has under a key.
-type presence struct {
-	exists  bool
-	outside bool   // of the reader's where
-	version string // changes whenever the row does
-}
-
-// probe looks up the rows of steps.
-func (o *orderedSession) probe(steps []*step) (map[rowID]presence, error) {
-	byTable := map[*layout][]*rowValues{}
-	for _, s := range steps {
-		if row := s.layout.encodeKey(s); row != nil {
-			byTable[s.layout] = append(byTable[s.layout], row)
-		}
-	}
-	found := map[rowID]presence{}
-	for l, rows := range byTable {
-		from, params := relationOf(rows, nil)
-		matches := make([]string, len(l.keys))
-		for i, k := range l.keys {
-			matches[i] = l.sameColumn("", k)
-		}
-		sql := fmt.Sprintf("SELECT w.grid_row, outside, version FROM %s, LATERAL (SELECT (%s\n) IS NOT TRUE, ctid::text FROM %s WHERE %s) r(outside, version)",
-			from, o.w.cfg.whereOf(l), l.table.quoted(), strings.Join(matches, " AND "))
-		result := o.tx.Conn().PgConn().ExecParams(o.ctx, sql, params, nil, allBinary, nil)
-		for result.NextRow() {
-			v := result.Values()
-			n, _ := strconv.Atoi(string(v[0]))
-			found[rows[n-1].step.row()] = presence{exists: true, outside: string(v[1]) == "t", version: string(v[2])}
-		}
-		if _, err := result.Close(); err != nil {
-			return nil, &stepError{rows[0].step, len(rows), err}
-		}
-	}
-	return found, nil
 }

@@ -14,7 +14,7 @@ type stepKind uint8
 
 const (
 	stepDelete  stepKind = iota
-	stepCreate           // the entry is new. A row that exists is overwritten, unless it is outside the reader's where
+	stepCreate           // the entry is new. A row that exists is overwritten, unless ifAbsent is set or the reader's where leaves it out
 	stepUpdate           // sets the columns whose fields have changed. The row must exist
 	stepUpsert           // the value before is unknown, so all fields are written
 	stepCreated          // any change in a table that the sink has created
@@ -28,6 +28,8 @@ type step struct {
 	layout *layout // nil if the space is gone
 	before []byte  // of a stepUpdate
 	reason string  // of a stepRefused
+	// ifAbsent says of a stepCreate that the client has asked for an insert, so no row is overwritten.
+	ifAbsent bool
 	// position orders the steps of a transaction, or of all dead letters.
 	position uint64
 }
@@ -104,7 +106,7 @@ func (s *step) classify(refusals map[datapump.LetterID]string) bool {
 	case c.Op == space.Removed:
 		s.kind = stepDelete
 	case c.Op == space.Written:
-		s.kind = stepCreate
+		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra)
 	case c.Before == nil:
 		s.kind = stepUpsert
 	default:
@@ -142,9 +144,9 @@ func fold(steps []step, next step, ofReader bool) []step {
 	case next.kind == stepUpdate && last.kind == stepUpdate:
 		next.before = last.before
 	case last.kind == stepCreate:
-		next.kind = stepCreate
+		next.kind, next.ifAbsent = stepCreate, last.ifAbsent
 	default:
-		next.kind = stepUpsert
+		next.kind, next.ifAbsent = stepUpsert, false
 	}
 	*last = next
 	return steps
@@ -157,6 +159,19 @@ func wholeRows(steps []step) []step {
 		if steps[i].kind == stepUpdate {
 			steps[i].kind = stepUpsert
 		}
+	}
+	return steps
+}
+
+// forced returns the steps for an operator's replay. Inserts overwrite a row, and rows that a cascade may reach are written
+// again at the end.
+func forced(steps []step) []step {
+	steps = wholeRows(steps)
+	for i := range steps {
+		steps[i].ifAbsent = false
+	}
+	for _, s := range exposedRows(steps) {
+		steps = append(steps, step{item: s.item, kind: stepUpsert, layout: s.layout})
 	}
 	return steps
 }

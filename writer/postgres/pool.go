@@ -50,6 +50,7 @@ func (w *Writer) begin(ctx context.Context, modes string, fn func(pgx.Tx) error)
 		sql += "; SET LOCAL lc_monetary = 'C'; SET LOCAL extra_float_digits = 3"
 	}
 	return w.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
+		defer w.watchStalled(ctx)()
 		if pgtable.HasTransactionTimeout(conn.Conn().PgConn()) {
 			sql += "; SET LOCAL transaction_timeout = 0" // it would end every attempt at a long load or resync
 		}

@@ -81,9 +81,20 @@ func (s *session) exec(sql string, params ...[]byte) (int64, error) {
 	return tag.RowsAffected(), err
 }
 
-// within runs fn in a savepoint, which an error undoes.
+// within runs fn in a savepoint, which an error undoes. It is released either way, because a savepoint that stays makes
+// the transaction one level deeper, and each level holds a slot of the server's lock table.
 func (s *session) within(fn func() error) error {
-	return pgx.BeginFunc(s.ctx, s.tx, func(pgx.Tx) error { return fn() })
+	if _, err := s.tx.Exec(s.ctx, "SAVEPOINT grid"); err != nil {
+		return err
+	}
+	if err := fn(); err != nil {
+		if _, undone := s.tx.Exec(s.ctx, "ROLLBACK TO SAVEPOINT grid; RELEASE SAVEPOINT grid"); undone != nil && refusal(err) {
+			return undone
+		}
+		return err
+	}
+	_, err := s.tx.Exec(s.ctx, "RELEASE SAVEPOINT grid")
+	return err
 }
 
 // spaceRow is a row of the table space.

@@ -13,8 +13,8 @@ var errAltered = errors.New("postgres: the table has been altered")
 
 // tableTraits is what makes the order of a table's statements matter.
 type tableTraits struct {
-	// triggers says that it has triggers or rules, which see every statement.
-	triggers bool
+	// Its triggers include rules, and see every statement.
+	rowSkipping
 	// constrained are the columns that a foreign key, a unique index or an exclusion constraint looks at, and computed says
 	// that one of them is generated from others.
 	constrained []string
@@ -23,6 +23,11 @@ type tableTraits struct {
 	refers, related bool
 	// depth is the length of its longest chain of mapped parents, without cycles.
 	depth int
+	// cascades says that the delete of a parent deletes its rows, and nulled are the columns that it sets instead.
+	cascades bool
+	nulled   []string
+	// family is the table with its partitions, or with the tables that inherit from it.
+	family []uint32
 }
 
 func (t *tableTraits) constrains(column string) bool {
@@ -33,11 +38,12 @@ func (t *tableTraits) constrains(column string) bool {
 func (t *tableTraits) independent() bool { return !t.triggers && !t.related }
 
 const (
-	// family is the tables $1 with their partitions, each with the table that it is part of.
-	family = `WITH family AS (
-		SELECT root, root AS oid FROM unnest($1::oid[]) root UNION SELECT root, relid FROM unnest($1::oid[]) root, pg_partition_tree(root)) `
+	// familyQuery returns the tables $1 and their partitions, each with the table that it is part of.
+	familyQuery = `WITH RECURSIVE family AS (
+			SELECT root, root AS oid FROM unnest($1::oid[]) root UNION SELECT root, inhrelid FROM family JOIN pg_inherits ON inhparent = oid
+		) SELECT coalesce(array_agg(root ORDER BY root, oid), '{}'), coalesce(array_agg(oid ORDER BY root, oid), '{}') FROM family`
 
-	traitsQuery = family + `, constrained AS (
+	traitsQuery = `WITH family AS (SELECT root, oid FROM unnest($1::oid[], $2::oid[]) AS x(root, oid)), constrained AS (
 			SELECT root, attname::text, attgenerated <> '' AS generated FROM family f JOIN pg_attribute ON attrelid = f.oid AND attnum > 0
 			WHERE EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND (conrelid = f.oid AND attnum = ANY (conkey) OR confrelid = f.oid AND attnum = ANY (confkey)))
 				OR EXISTS (SELECT FROM pg_index WHERE indrelid = f.oid AND (indisunique OR indisexclusion) AND (attnum = ANY (indkey) OR EXISTS (
@@ -46,14 +52,21 @@ const (
 		SELECT c.oid, c.relhasrules OR EXISTS (SELECT FROM triggers WHERE root = c.oid), EXISTS (SELECT FROM triggers WHERE root = c.oid AND tgdeferrable),
 			ARRAY(SELECT DISTINCT attname FROM constrained WHERE root = c.oid), EXISTS (SELECT FROM constrained WHERE root = c.oid AND generated),
 			ARRAY(SELECT DISTINCT confrelid FROM family f JOIN pg_constraint ON conrelid = f.oid AND contype = 'f' WHERE root = c.oid),
-			EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) OR (SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion))
+			EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) OR (SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion)),
+			row_security_active(c.oid), EXISTS (SELECT FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype = 'c' WHERE root = c.oid),
+			ARRAY(SELECT DISTINCT attname::text FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype IN ('n', 'd')
+				JOIN pg_attribute ON attrelid = f.oid AND attnum = ANY (conkey) WHERE root = c.oid),
+			ARRAY(SELECT oid FROM family WHERE root = c.oid)
 		FROM pg_class c WHERE c.oid = ANY ($1)`
 
-	// traitsStamp changes with the columns, indexes, triggers and foreign keys of the tables. The last have triggers on both sides.
+	// traitsStamp changes with the columns, rules and row security of the tables $1, whose names are $2, and with the
+	// indexes, triggers, foreign keys and partitions of their family $3. Foreign keys have triggers on both sides.
 	traitsStamp = `SELECT concat(
 		(SELECT string_agg(xmin::text, ' ' ORDER BY attrelid, attnum) FROM pg_attribute WHERE attrelid = ANY ($1) AND attnum > 0), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid = ANY ($1)), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid = ANY ($1)), '/',
+		(SELECT string_agg(concat(relhasrules, row_security_active(oid)), ' ' ORDER BY oid) FROM pg_class WHERE oid = ANY ($1)), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid = ANY ($3)), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid = ANY ($3)), '/',
+		(SELECT string_agg(inhrelid::text, ' ' ORDER BY inhrelid) FROM pg_inherits WHERE inhparent = ANY ($3)), '/',
 		(SELECT string_agg(to_regclass(name)::oid::text, ' ') FROM unnest($2::text[]) name))`
 )
 
@@ -65,6 +78,9 @@ type traitsRow struct {
 	Computed           bool
 	Parents            []uint32
 	Related            bool
+	Policies, Cascades bool
+	Nulled             []string
+	Family             []uint32
 }
 
 // readTraitsStamp returns traitsStamp for the mapped tables.
@@ -73,7 +89,7 @@ func (c *catalog) readTraitsStamp(ctx context.Context, tx pgx.Tx) (stamp string,
 	for _, l := range c.layouts() {
 		names = append(names, l.table.quoted())
 	}
-	err = tx.QueryRow(ctx, traitsStamp, c.oids(), names).Scan(&stamp)
+	err = tx.QueryRow(ctx, traitsStamp, c.oids(), names, c.family).Scan(&stamp)
 	return stamp, err
 }
 
@@ -86,10 +102,21 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 		w.log.Warn("postgres: a field has got a column, which lacks the values that were written before (reader verify finds those entries)",
 			"sink", w.cfg.Name, "space", f.space, "field", f.field)
 	}
+	// The stamp is of the family, and must be older than all that is read of that. So the family is read before and after it.
+	var roots, family []uint32
+	if err := tx.QueryRow(ctx, familyQuery, c.oids()).Scan(nil, &c.family); err != nil {
+		return err
+	}
 	if c.traitsStamp, err = c.readTraitsStamp(ctx, tx); err != nil {
 		return err
 	}
-	rows, err := tx.Query(ctx, traitsQuery, c.oids())
+	if err := tx.QueryRow(ctx, familyQuery, c.oids()).Scan(&roots, &family); err != nil {
+		return err
+	}
+	if !slices.Equal(family, c.family) {
+		c.traitsStamp = "" // the first batch has the catalog read again
+	}
+	rows, err := tx.Query(ctx, traitsQuery, roots, family)
 	if err != nil {
 		return err
 	}
@@ -103,7 +130,8 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 		if at := slices.IndexFunc(tables, func(t traitsRow) bool { return t.OID == l.oid }); at >= 0 {
 			t := &tables[at]
 			l.traits = tableTraits{
-				triggers: t.Triggers, constrained: t.Constrained, computed: t.Computed,
+				rowSkipping: rowSkipping{triggers: t.Triggers, policies: t.Policies}, constrained: t.Constrained, computed: t.Computed,
+				cascades: t.Cascades, nulled: t.Nulled, family: t.Family,
 				refers: len(t.Parents) > 0, related: t.Related || len(t.Parents) > 0, depth: depthOf(l.oid, parents, depths),
 			}
 		}

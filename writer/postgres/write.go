@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/spacegrid/spacegrid/datapump"
@@ -20,6 +21,9 @@ import (
 func (s *session) write(items []item, known places) error {
 	if err := s.record(items); err != nil {
 		return err
+	}
+	if !slices.ContainsFunc(items, func(x item) bool { return x.change.Op != space.Defined }) {
+		return s.define(items, known)
 	}
 	for len(items) > 0 {
 		var entries, spaces []item
@@ -65,13 +69,13 @@ func (s *session) writeSpaces(items []item, known places) error {
 	}
 	emptied := map[*layout]*drops{} // mapped tables, and what ends there
 	var order []*layout
+	if err := s.define(items, known); err != nil {
+		return err
+	}
 	for i := range items {
 		x := &items[i]
 		at := place{x.partition, x.change.Space}
 		if x.change.Op == space.Defined {
-			if err := s.define(x, known); err != nil {
-				return err
-			}
 			continue
 		}
 		l := known[at]
@@ -138,25 +142,40 @@ func (known places) uses(p space.PartitionID, l *layout) bool {
 	return false
 }
 
-// define defines a space.
-func (s *session) define(x *item, known places) error {
-	def, err := space.DecodeDefinition(x.change.Value)
-	if err != nil {
-		return err
-	}
-	l, at := s.layout(def.Name), place{x.partition, x.change.Space}
-	if was := known[at]; was != nil && was != l {
-		return &SchemaError{
-			Table: was.table.String(), Problem: fmt.Sprintf("space %d was renamed to %q, which is mapped to table %s", x.change.Space, def.Name, l.table),
-			Hint: "map the new name to the same table",
+// define writes the definitions among items, in one round trip.
+func (s *session) define(items []item, known places) error {
+	b := &pgx.Batch{}
+	for _, x := range items {
+		if x.change.Op != space.Defined {
+			continue
 		}
+		def, err := space.DecodeDefinition(x.change.Value)
+		if err != nil {
+			return err
+		}
+		l, at := s.layout(def.Name), place{x.partition, x.change.Space}
+		if was := known[at]; was != nil && was != l {
+			return &SchemaError{
+				Table: was.table.String(), Problem: fmt.Sprintf("space %d was renamed to %q, which is mapped to table %s", x.change.Space, def.Name, l.table),
+				Hint: "map the new name to the same table",
+			}
+		}
+		known[at] = l
+		b.Queue(s.sql.spacePut, spaceArguments(x.partition, &def, l)...)
 	}
-	known[at] = l
-	return s.putSpace(x.partition, &def, l)
+	if b.Len() == 0 {
+		return nil
+	}
+	return s.tx.SendBatch(s.ctx, b).Close()
+}
+
+// spaceArguments returns those of the statement spacePut.
+func spaceArguments(p space.PartitionID, def *space.Definition, l *layout) []any {
+	return []any{int16(p), int32(def.ID), def.Name, l.table.String(), space.AppendDefinition(nil, def)}
 }
 
 func (s *session) putSpace(p space.PartitionID, def *space.Definition, l *layout) error {
-	_, err := s.tx.Exec(s.ctx, s.sql.spacePut, int16(p), int32(def.ID), def.Name, l.table.String(), space.AppendDefinition(nil, def))
+	_, err := s.tx.Exec(s.ctx, s.sql.spacePut, spaceArguments(p, def, l)...)
 	return err
 }
 
@@ -186,10 +205,10 @@ func (s *session) writeEntries(items []item, known places) error {
 		}
 		set := sets[l]
 		if set == nil {
-			if err := l.checkUnaltered(s); err != nil {
+			set = newRowSet(l)
+			if err := set.checkUnaltered(s); err != nil {
 				return err
 			}
-			set = newRowSet(l)
 			sets[l], order = set, append(order, set)
 		}
 		if err := set.add(x); err != nil {
@@ -248,6 +267,7 @@ type rowSet struct {
 	*layout
 	rows    []array // one for each column
 	removed []array // one for each key column
+	skips   rowSkipping
 	existingRows
 }
 
@@ -316,7 +336,7 @@ func (set *rowSet) addRow(r *row) *fault {
 
 func (set *rowSet) removeRows(s *session) error {
 	if set.existing != nil {
-		return set.deleteKeys(s, set.removedKeys)
+		return set.deleteKeys(s, set.removedKeys, set.skips)
 	}
 	return runArrays(s, set.remove, set.removed)
 }

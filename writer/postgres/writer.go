@@ -33,6 +33,7 @@ type Writer struct {
 	exchanger exchanger
 	census    rowCensus
 	unmapped  unmappedFields
+	diverged  divergences
 	// overwrote says that a resync has updated rows, and that some table has triggers.
 	overwrote atomic.Bool
 
@@ -67,7 +68,9 @@ type catalog struct {
 	digest  []byte             // of what determines the rows
 	settled int64              // how often letters had been settled at the check
 	sql     statements
-	// For an ordered sink: the result of traitsStamp, and whether a mapped table has deferrable triggers.
+	// For an ordered sink: the mapped tables with their partitions, the result of traitsStamp, and whether a mapped table
+	// has deferrable triggers.
+	family           []uint32
 	traitsStamp      string
 	deferredTriggers bool
 }
@@ -249,6 +252,9 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		}
 		if err != nil {
 			return nil, err
+		}
+		if l.existing != nil {
+			continue
 		}
 		if err := tx.QueryRow(ctx, "SELECT to_regclass($1)::oid", l.table.quoted()).Scan(&l.oid); err != nil {
 			return nil, err

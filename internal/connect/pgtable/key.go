@@ -104,11 +104,18 @@ func splitKey(key []byte) [][]byte {
 	return parts
 }
 
-// ExactKeys reports whether KeyRow by itself refuses every key that no row has.
+// ExactKeys reports whether KeyRow by itself refuses every key that no row has. It goes by the types, so it does not
+// hold for a column with a nondeterministic collation.
 func (c *Codec) ExactKeys() bool {
-	return !slices.ContainsFunc(c.Key, func(i int) bool {
-		return !slices.Contains([]kind{kindBool, kindInteger, kindText, kindPadded, kindBytea, kindUUID}, c.Columns[i].Type.kind)
-	})
+	return !slices.ContainsFunc(c.Key, func(i int) bool { return !c.Columns[i].Type.ExactInKeys() })
+}
+
+// ExactInKeys is [Codec.ExactKeys] for one key column of this type.
+func (t *Type) ExactInKeys() bool {
+	if t.kind == kindText {
+		return t.Cast != "name" && t.Cast != "bpchar" // the first truncates, and the second ignores trailing blanks
+	}
+	return slices.Contains([]kind{kindBool, kindInteger, kindPadded, kindBytea, kindUUID}, t.kind)
 }
 
 // keyPart returns how a text form is spelled in a key.

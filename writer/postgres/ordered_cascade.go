@@ -1,0 +1,111 @@
+package postgres
+
+import (
+	"slices"
+)
+
+// errCascaded refuses a transaction whose delete undoes one of its own writes.
+var errCascaded = &fault{"", "a later delete of the transaction cascades to this row, whose entry stays " +
+	"(delete the entry, or replay the letter to accept the cascade and write the entry again)"}
+
+// exposedRows returns the writes of a transaction that one of its deletes may undo by mistake.
+//
+// The sink gets each row's net effect, at the place of its first write. If a row is moved away from its parent, the parent
+// is replaced, and the row is moved back, then the delete cascades here, and would not in SQL. So these are the last writes
+// of referring rows that come before a delete whose table is written again.
+func exposedRows(steps []step) (exposed []*step) {
+	if len(steps) < 3 || !hasDelete(steps) {
+		return nil
+	}
+	written, later, replaced := map[*layout]bool{}, map[entryID]bool{}, false
+	for i := len(steps) - 1; i >= 0; i-- {
+		s := &steps[i]
+		switch {
+		case s.kind == stepRefused:
+		case s.deletes():
+			replaced = replaced || written[s.layout]
+		default:
+			t := &s.layout.traits
+			if written[s.layout] = true; replaced && s.kind != stepCreated && !later[s.id()] && (t.cascades || len(t.nulled) > 0) {
+				exposed = append(exposed, s)
+			}
+		}
+		later[s.id()] = true
+	}
+	slices.Reverse(exposed)
+	return exposed
+}
+
+// checkExposed refuses a transaction if one of its exposedRows is gone, or has lost a reference that its entry has.
+func (o *orderedSession) checkExposed(exposed []*step) error {
+	found, err := o.probe(exposed, false)
+	if err != nil {
+		return err
+	}
+	for _, s := range exposed {
+		lost, nulled := !found[s.row()].exists, s.layout.traits.nulled
+		if !lost && len(nulled) > 0 {
+			whole := &step{item: s.item, kind: stepUpsert, layout: s.layout}
+			if lost, err = o.differs(whole, func(c *layoutColumn) bool { return slices.Contains(nulled, c.name) }); err != nil {
+				return err
+			}
+		}
+		if lost {
+			return &stepError{s, 1, errCascaded}
+		}
+	}
+	return nil
+}
+
+// countCascades calls write, and adds to o.cascaded how many more rows it has deleted from each existing table than txns
+// have deletes for. The server's statistics count them, however the cascade is declared, and need no privilege.
+func (o *orderedSession) countCascades(txns [][]step, write func() error) error {
+	if !slices.ContainsFunc(txns, hasDelete) {
+		return write()
+	}
+	tables := slices.DeleteFunc(o.layouts(), func(l *layout) bool { return l.existing == nil || !l.traits.cascades })
+	if len(tables) == 0 {
+		return write()
+	}
+	before, err := o.deletedRows(tables)
+	if err != nil {
+		return err
+	}
+	if err := write(); err != nil {
+		return err
+	}
+	after, err := o.deletedRows(tables)
+	if err != nil {
+		return err
+	}
+	for _, l := range tables {
+		o.cascaded[l] += after[l] - before[l]
+	}
+	for _, steps := range txns {
+		for i := range steps {
+			if s := &steps[i]; s.kind == stepDelete && s.layout.traits.cascades {
+				o.cascaded[s.layout]--
+			}
+		}
+	}
+	return nil
+}
+
+// deletedRows returns the session's counters of the rows that it has deleted from tables.
+func (o *orderedSession) deletedRows(tables []*layout) (map[*layout]int64, error) {
+	var oids []uint32
+	for _, l := range tables {
+		oids = append(oids, l.traits.family...)
+	}
+	var counts []int64
+	if err := o.tx.QueryRow(o.ctx, "SELECT ARRAY(SELECT pg_stat_get_xact_tuples_deleted(oid) FROM unnest($1::oid[]) oid)", oids).Scan(&counts); err != nil {
+		return nil, err
+	}
+	deleted := make(map[*layout]int64, len(tables))
+	for _, l := range tables {
+		for range l.traits.family {
+			deleted[l], counts = deleted[l]+counts[0], counts[1:]
+		}
+	}
+	return deleted, nil
+}
