@@ -34,12 +34,7 @@ func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump
 		if err := s.checkStamps(f.Partition); err != nil {
 			return err
 		}
-		switch {
-		case m.history == f.History:
-		case m.history.IsZero() && f.Origin.History.IsZero():
-			// Nothing is what a history that began with nothing holds at first.
-		case !m.history.IsZero() && m.position() == f.Origin:
-		default:
+		if !m.leadsTo(&f) {
 			return s.otherHistory(&f, m)
 		}
 		if err := s.checkContent(f.Partition, m, f.History); err != nil {
@@ -59,6 +54,15 @@ func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump
 		w.exchangeSoon() // whoever wrote them may have ended before a round
 	}
 	return standing, err
+}
+
+// leadsTo reports whether the history of a fence goes on from what the sink holds. Nothing is what a history that began
+// with nothing holds at first.
+func (m *mark) leadsTo(f *datapump.Fence) bool {
+	if m.history.IsZero() {
+		return f.History.IsZero() || f.Origin.History.IsZero()
+	}
+	return m.history == f.History || m.position() == f.Origin
 }
 
 // item is a change on its way into the tables.

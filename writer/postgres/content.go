@@ -153,7 +153,7 @@ func (w *Writer) tellOutdated(ctx context.Context, tx pgx.Tx, c *catalog) error 
 // sink, which takes every stamped row in it for its own; the record also tells where to
 // clear up once a space rests elsewhere.
 func (w *Writer) claimMapped(ctx context.Context, tx pgx.Tx, c *catalog) error {
-	spaces := map[uint32]string{}
+	spaces, claims := map[uint32]string{}, &pgx.Batch{}
 	for _, name := range slices.Sorted(maps.Keys(c.mapped)) {
 		l := c.mapped[name]
 		if other, twice := spaces[l.oid]; twice {
@@ -163,24 +163,27 @@ func (w *Writer) claimMapped(ctx context.Context, tx pgx.Tx, c *catalog) error {
 			}
 		}
 		spaces[l.oid] = name
-		if err := w.checkOwner(ctx, tx, c, l); err != nil {
-			return err
-		}
 		partitionColumn := "" // without one, the table keeps its rows when it is no longer mapped
 		if l.existing == nil && !l.keeps {
 			partitionColumn = l.columnOf(fromPartition).name
 		}
-		if _, err := tx.Exec(ctx, c.sql.mappedPut, l.oid, name, partitionColumn); err != nil {
+		claims.Queue(c.sql.mappedPut, l.oid, name, partitionColumn)
+	}
+	if claims.Len() > 0 {
+		if err := c.checkOwners(ctx, tx); err != nil {
+			return err
+		}
+		if err := tx.SendBatch(ctx, claims).Close(); err != nil {
 			return err
 		}
 	}
 	return c.forgetFormer(ctx, tx)
 }
 
-// checkOwner refuses a table that belongs to another sink, of this writer's schema or of
+// checkOwners refuses a table that belongs to another sink, of this writer's schema or of
 // another's. All who claim tables take turns: see schemaLock.
-func (w *Writer) checkOwner(ctx context.Context, tx pgx.Tx, c *catalog, l *layout) error {
-	if err := ownerIn(ctx, tx, &c.sql, l); err != nil {
+func (c *catalog) checkOwners(ctx context.Context, tx pgx.Tx) error {
+	if err := c.ownerIn(ctx, tx, &c.sql); err != nil {
 		return err
 	}
 	rows, err := tx.Query(ctx, c.sql.otherSchemas, c.sql.schema)
@@ -194,7 +197,7 @@ func (w *Writer) checkOwner(ctx context.Context, tx pgx.Tx, c *catalog, l *layou
 	for _, schema := range schemas {
 		const nobody = -1 // sinks are counted from 1, and all of another schema are others
 		sql := newStatements(schema, nobody)
-		if err := ownerIn(ctx, tx, &sql, l); err != nil {
+		if err := c.ownerIn(ctx, tx, &sql); err != nil {
 			return err
 		}
 	}
@@ -202,15 +205,18 @@ func (w *Writer) checkOwner(ctx context.Context, tx pgx.Tx, c *catalog, l *layou
 }
 
 // ownerIn refuses a table that belongs to another sink of one schema.
-func ownerIn(ctx context.Context, tx pgx.Tx, sql *statements, l *layout) error {
+func (c *catalog) ownerIn(ctx context.Context, tx pgx.Tx, sql *statements) error {
 	var sink, name string
-	err := tx.QueryRow(ctx, sql.mappedOwner, l.oid).Scan(&sink, &name)
+	var oid uint32
+	err := tx.QueryRow(ctx, sql.mappedOwner, c.oids()).Scan(&sink, &name, &oid)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+	layouts := c.layouts()
+	l := layouts[slices.IndexFunc(layouts, func(l *layout) bool { return l.oid == oid })]
 	return &SchemaError{
 		Table: l.table.String(), Problem: fmt.Sprintf("it belongs to the sink %q of schema %s, which keeps space %q there", sink, sql.schema, name),
 		Hint: fmt.Sprintf("map another table; if that sink is gone for good, run: DELETE FROM %s.mapped WHERE relation = %d", sql.schema, l.oid),

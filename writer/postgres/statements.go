@@ -18,6 +18,7 @@ type statements struct {
 	positions, position                                                                  string
 	contentRead, contentPut, contentOther                                                string
 	mappedPut, mappedOwner, mappedLock, mappedDrop, mappedFormer                         string
+	marksNew, recorded                                                                   string
 	otherSchemas                                                                         string
 	named, held, settled, contested                                                      string
 	elements                                                                             elementStatements
@@ -37,6 +38,10 @@ func newStatements(schema string, sink int16) statements {
 		placeUnknown: fill(`SELECT to_regclass($1) IS NOT NULL AND NOT EXISTS (
 			SELECT FROM {schema}.mapped WHERE relation = to_regclass($1))`),
 		markNew: fill(`INSERT INTO {schema}.watermark VALUES ({sink}, $1, '', 0, 0, 0, 0, '', 0, 0) ON CONFLICT DO NOTHING`),
+		marksNew: fill(`INSERT INTO {schema}.watermark SELECT {sink}, p, '', 0, 0, 0, 0, '', 0, 0 FROM unnest($1::smallint[]) p ORDER BY p
+			ON CONFLICT DO NOTHING`),
+		recorded: fill(`SELECT p, (SELECT digest FROM {schema}.content WHERE sink = {sink} AND partition = p),
+			EXISTS (SELECT FROM {schema}.dead_letter WHERE sink = {sink} AND partition = p) FROM unnest($1::smallint[]) p`),
 		markRead: fill(`SELECT partition, history, epoch, seq, clock, build, build_history, build_epoch, settled FROM {schema}.watermark
 			WHERE sink = {sink} AND partition = ANY ($1) ORDER BY partition FOR NO KEY UPDATE`),
 		markFence: fill(`UPDATE {schema}.watermark SET history = $2, epoch = $3 WHERE sink = {sink} AND partition = $1`),
@@ -75,9 +80,9 @@ func newStatements(schema string, sink int16) statements {
 				sink = EXCLUDED.sink, space = EXCLUDED.space, partition_column = EXCLUDED.partition_column, name = EXCLUDED.name`),
 		// A row whose table has another name now tells nothing: a copy of the database that
 		// was restored gives the numbers to other tables, and who renames one takes it away.
-		mappedOwner: fill(`SELECT s.name, m.space FROM {schema}.mapped m JOIN {schema}.sink s ON s.id = m.sink
+		mappedOwner: fill(`SELECT s.name, m.space, m.relation FROM {schema}.mapped m JOIN {schema}.sink s ON s.id = m.sink
 				JOIN pg_class c ON c.oid = m.relation JOIN pg_namespace n ON n.oid = c.relnamespace
-			WHERE m.relation = $1 AND m.sink <> {sink} AND m.name = format('%I.%I', n.nspname, c.relname)`),
+			WHERE m.relation = ANY ($1) AND m.sink <> {sink} AND m.name = format('%I.%I', n.nspname, c.relname) ORDER BY m.relation LIMIT 1`),
 		// Other writers' schemas, as far as this role may look into them.
 		otherSchemas: `SELECT quote_ident(n.nspname) FROM pg_namespace n
 				JOIN pg_class m ON m.relnamespace = n.oid AND m.relname = 'mapped' JOIN pg_attribute a ON a.attrelid = m.oid AND a.attname = 'partition_column'
