@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -41,10 +42,14 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 		return nil
 	}
 	r.progress.update(func(s *overview.Reader) { s.State = overview.ReaderLoading })
-	if _, described, err := db.Check(ctx); err == nil { // only for the progress; the snapshot reports what is wrong
-		r.progress.setEstimates(described)
-	}
-	if err := r.prepareSink(ctx, db, w, todo); err != nil {
+	var estimating sync.WaitGroup
+	estimating.Go(func() {
+		if _, described, err := db.Check(ctx); err == nil { // only for the progress; the snapshot reports what is wrong
+			r.progress.setEstimates(described)
+		}
+	})
+	err := r.prepareSink(ctx, db, w, todo)
+	if estimating.Wait(); err != nil {
 		return err
 	}
 	if restart && !w.snapshot.stored {
@@ -87,7 +92,7 @@ func (r *run) prepareSink(ctx context.Context, db *database, w *writer, todo [][
 	if !needed {
 		return nil
 	}
-	return r.flushSink(ctx, slices.Contains(bare, true))
+	return awaitSink(ctx, slices.Contains(bare, true), r.flushSink, r.sinkProgress)
 }
 
 // loadSnapshot loads tables from a snapshot. With restart, the partitions then continue at its position.
