@@ -29,8 +29,8 @@ func (a *app) pumpDeadCommand() *cobra.Command {
 		Long: `A sink may reject a change permanently, for example because it violates a constraint or
 does not fit a column. The change is then kept as a dead letter, and later changes to
 its key queue behind it. Other keys are not affected. Fix the cause and replay the dead
-letter, or drop it so that the queued changes proceed without it. A dead letter is
-identified as PARTITION:SEQ.
+letter, or drop it. Both apply to its whole transaction. A dead letter is identified as
+PARTITION:SEQ.
 
 If the sink's filter fails on a change, the value is not kept, because the filter may
 exist to hide it. Such a dead letter cannot be replayed. Fix the filter, then run
@@ -38,9 +38,7 @@ spacegrid pump resync to copy the missing data from the grid.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	c.AddCommand(a.deadListCommand(), a.deadShowCommand(),
-		a.deadSettleCommand("replay", "Retry a dead letter and the changes queued behind it", replayLetter),
-		a.deadSettleCommand("drop", "Discard a dead letter; the changes queued behind it proceed", (*grid.Grid).DropDeadLetter))
+	c.AddCommand(a.deadListCommand(), a.deadShowCommand(), a.deadReplayCommand(), a.deadDropCommand())
 	return c
 }
 
@@ -74,7 +72,7 @@ func nameSink(text, sink string) string {
 }
 
 // replayLetter replays a dead letter.
-func replayLetter(g *grid.Grid, ctx context.Context, sink string, id grid.DeadLetterID) error { //nolint:revive // in the order of (*grid.Grid).DropDeadLetter, which has the same place
+func replayLetter(ctx context.Context, g *grid.Grid, sink string, id grid.DeadLetterID) error {
 	err := g.ReplayDeadLetter(ctx, sink, id)
 	if refused, ok := errors.AsType[*space.Error](err); ok {
 		named := *refused
@@ -183,7 +181,17 @@ func letterText(value []byte) string {
 	return readable(value)
 }
 
-func (a *app) deadSettleCommand(verb, short string, do func(*grid.Grid, context.Context, string, grid.DeadLetterID) error) *cobra.Command {
+func (a *app) deadReplayCommand() *cobra.Command {
+	return a.deadSettleCommand("replay", "Retry a dead letter and the changes queued behind it",
+		func(ctx context.Context, g *grid.Grid, sink string, each forEachLetter) error {
+			return each(func(id grid.DeadLetterID) error { return replayLetter(ctx, g, sink, id) })
+		})
+}
+
+// forEachLetter calls settle for the letters that a command line names.
+type forEachLetter func(settle func(grid.DeadLetterID) error) error
+
+func (a *app) deadSettleCommand(verb, short string, run func(ctx context.Context, g *grid.Grid, sink string, each forEachLetter) error) *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use:   verb + " SINK [LETTER...]",
@@ -202,14 +210,15 @@ func (a *app) deadSettleCommand(verb, short string, do func(*grid.Grid, context.
 				ids = append(ids, id)
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				if all {
-					return a.settleAll(ctx, g, args[0], do)
-				}
-				var failed error
-				for _, id := range ids {
-					failed = errors.Join(failed, do(g, ctx, args[0], id))
-				}
-				return failed
+				return run(ctx, g, args[0], func(settle func(grid.DeadLetterID) error) (failed error) {
+					if all {
+						return a.settleAll(ctx, g, args[0], settle)
+					}
+					for _, id := range ids {
+						failed = errors.Join(failed, settle(id))
+					}
+					return failed
+				})
 			})
 		},
 	}
@@ -219,12 +228,10 @@ func (a *app) deadSettleCommand(verb, short string, do func(*grid.Grid, context.
 
 // settleAll settles every letter that is at fault, and goes on after one that is
 // refused again.
-func (a *app) settleAll(ctx context.Context, g *grid.Grid, sink string, do func(*grid.Grid, context.Context, string, grid.DeadLetterID) error) error {
+func (a *app) settleAll(ctx context.Context, g *grid.Grid, sink string, settle func(grid.DeadLetterID) error) error {
 	settled, kept, err := settleEach(func(after grid.DeadLetterID, limit int) ([]grid.DeadLetter, error) {
 		return g.DeadLetters(ctx, sink, after, limit)
-	}, func(id grid.DeadLetterID) error {
-		return do(g, ctx, sink, id)
-	}, func(id grid.DeadLetterID, err error) {
+	}, settle, func(id grid.DeadLetterID, err error) {
 		a.Notef("%d:%d: %v", id.Partition, id.Seq, err)
 	})
 	if err != nil {
