@@ -325,8 +325,12 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 		return code
 	}
 	e, n, code := p.touch(sp, o.Key)
+	value := o.Value
+	if code == OK && sp.columns != nil {
+		value, code = p.writtenValue(e, o)
+	}
 	if code == OK {
-		code = p.guarded(sp, o.Kind, o.Value)
+		code = p.guarded(sp, o.Kind, value)
 	}
 	switch {
 	case code != OK:
@@ -341,7 +345,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code
 	}
-	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, o.Value) {
+	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, value) {
 		return CodeInvalid
 	}
 	if o.Flags&FlagReturn != 0 && e.exists {
@@ -353,7 +357,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 	if o.Flags&FlagKeepLease == 0 || !e.exists {
 		e.entry.Deadline = deadline
 	}
-	e.write(o.Kind, o.Value)
+	e.set(o.Kind, value)
 	p.prep.results[i].Version = unnumbered
 	p.prep.made[i] = n
 	return OK
@@ -503,7 +507,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if kind == KindMap {
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}
-	changed, count, code := p.prep.mutate(p.Level(), kind, value, o.Mutations)
+	changed, count, code := p.mutateEntry(sp, &Entry{Key: o.Key, Kind: kind, Value: value}, e.exists, o.Mutations)
 	if code == CodeTooLarge && p.prep.mutated > maxMutated && i > 0 && p.Level() >= LevelStrict {
 		return code // the command is too large, not the hash
 	}

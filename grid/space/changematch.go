@@ -23,7 +23,7 @@ func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	base := len(p.prep.values)
 	for j := range found {
 		e := &found[j]
-		if e.Value, _, code = p.prep.mutate(p.Level(), e.Kind, e.Value, o.Mutations); code == OK {
+		if e.Value, _, code = p.mutateEntry(sp, e, true, o.Mutations); code == OK {
 			code = p.checkChanged(sp, e.Key, e.Kind, e.Value)
 		}
 		if code != OK {

@@ -144,7 +144,7 @@ func (p *Partition) prepareNack(o *Op, i int, number Seq, c claim, n int) Code {
 	}
 	value, count := e.entry.Value, 0
 	if len(o.Mutations) > 0 {
-		changed, n, code := p.prep.mutate(p.Level(), e.entry.Kind, value, o.Mutations)
+		changed, n, code := p.mutateEntry(e.space, &e.entry, true, o.Mutations)
 		if code == OK {
 			code = checkValue(&e.space.def, e.entry.Kind, len(changed))
 		}

@@ -254,6 +254,8 @@ func (d *Definition) Validate() error {
 		return bad("at most %d declared fields", MaxFields)
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
+	case d.Source.Columns != Columns{} && len(d.numberedFields()) > MaxExtraBytes:
+		return bad("the defaults of its columns and its decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
 	}

@@ -29,7 +29,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
-	return append(d.appendEviction(b), d.Extra...)
+	return append(appendColumns(d.appendEviction(b), d.Source.Columns), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -60,6 +60,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			readDecimals(d, &value)
 		case fieldLimits:
 			d.Source.Limits = readLimits(&value)
+		case fieldColumns:
+			d.Source.Columns = readColumns(&value)
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -76,6 +78,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.Source.Columns != Columns{}:
+		return LevelTables
 	case d.Evict != EvictToArchive:
 		return LevelEviction
 	case d.Source.Limits != Limits{}:

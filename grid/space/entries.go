@@ -22,8 +22,9 @@ type entries struct {
 	structures  *structureTable
 	expired     *expiredEntries // empty unless the space is eventual
 	seed        maphash.Seed
-	hasDecimals bool    // def.HasDecimals
-	limits      []Limit // def.Source.Limits
+	hasDecimals bool        // def.HasDecimals
+	limits      []Limit     // def.Source.Limits
+	columns     columnRules // def.Source.Columns
 	// active is nil outside a partition. expiring and used say which of its lists have this space.
 	active         *activeSpaces
 	expiring, used bool
@@ -34,7 +35,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
-		limits: def.Source.Limits.List(), evicted: new(atomic.Uint64),
+		limits: def.Source.Limits.List(), columns: def.Source.Columns.List(), evicted: new(atomic.Uint64),
 	}
 	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))

@@ -13,8 +13,8 @@ import (
 // A partition checks the value that a client's operation would leave, so that limits also hold for mutations.
 // The rows of a reader are not checked: the table holds them already.
 //
-// A code cannot name the key and the field. So the result of a refused operation has CodeInvalid and one entry,
-// whose value is the explanation. Earlier releases ignore the entries of a failed operation.
+// A code cannot name the key and the field. So the result of a refused operation has CodeInvalid or CodeLoading,
+// and one entry, whose value is the explanation. Earlier releases ignore the entries of a failed operation.
 
 const limitHint = "nothing was written; correct the value, or alter the column"
 
@@ -29,27 +29,43 @@ func (d *Definition) CheckLimits(key []byte, kind Kind, value []byte) error {
 
 // Err returns the error of the operation, or nil. Unlike Code.Err, it names the limit that a value has exceeded.
 func (r *Result) Err() error {
-	if r.Code == CodeInvalid && len(r.Entries) == 1 {
-		return &Error{Code: CodeInvalid, Detail: string(r.Entries[0].Value), Hint: limitHint}
+	if r.explained() {
+		return explainedError(r.Code, string(r.Entries[0].Value))
 	}
 	return r.Code.Err()
+}
+
+func (r *Result) explained() bool {
+	return (r.Code == CodeInvalid || r.Code == CodeLoading) && len(r.Entries) == 1
+}
+
+func explainedError(code Code, detail string) *Error {
+	if code == CodeLoading {
+		return &Error{Code: code, Detail: detail, Hint: awaitedHint}
+	}
+	return &Error{Code: code, Detail: detail, Hint: limitHint}
 }
 
 // withinLimits is CheckLimits for the operation that is being prepared, whose result gets the explanation.
 func (p *Partition) withinLimits(sp *entries, key []byte, kind Kind, value []byte) bool {
 	detail := exceededLimit(&sp.def, sp.limits, key, kind, value)
-	if detail == "" {
-		return true
+	if detail != "" {
+		p.explain(explainedError(CodeInvalid, detail))
 	}
+	return detail == ""
+}
+
+// explain gives the result of the operation that is being prepared the detail of its error, and returns the code.
+func (p *Partition) explain(err *Error) Code {
 	if p.prep.returned < maxReplyBytes {
-		p.prep.results[len(p.prep.results)-1].Entries = p.prep.list(Entry{Value: []byte(detail)})
+		p.prep.results[len(p.prep.results)-1].Entries = p.prep.list(Entry{Value: []byte(err.Detail)})
 	}
-	return false
+	return err.Code
 }
 
 // explanation returns the entries with which an operation has been refused for a limit, or nil.
 func (pr *prepared) explanation(op int) []Entry {
-	if op < 0 || op >= len(pr.results) || pr.results[op].Code != CodeInvalid {
+	if op < 0 || op >= len(pr.results) || pr.results[op].Code != CodeInvalid && pr.results[op].Code != CodeLoading {
 		return nil
 	}
 	return pr.results[op].Entries

@@ -141,7 +141,15 @@ func (e *effect) before() Seq {
 	return Seq(e.old.Version())
 }
 
+// write is set for a value that may lack fields which the columns of a reader's table supply.
 func (e *effect) write(kind Kind, value []byte) {
+	if e.space.columns != nil && kind == KindFields && !e.byReader {
+		value = e.completeStep(value)
+	}
+	e.set(kind, value)
+}
+
+func (e *effect) set(kind Kind, value []byte) {
 	if e.dirty && !e.exists {
 		e.place.Deleted = max(e.place.Deleted, 1)
 	}

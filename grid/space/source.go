@@ -31,13 +31,15 @@ type Source struct {
 	OnMiss bool
 	// Limits refuse the writes of clients that the table's columns could not hold.
 	Limits Limits
+	// Columns says what the database does to the columns of a table that the grid owns.
+	Columns Columns
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails
 // with CodeFenced. Users of a secured grid cannot send them.
 const (
 	// OpPutRow writes Value under Key, if the entry has version Match or Match is 0, and is absent or
-	// Mode is not ModeInsert. In a space with OnMiss it only updates what is in memory.
+	// Mode is not ModeInsert. In a space with OnMiss it only updates what is in memory. See also [Definition.PatchOp].
 	OpPutRow OpCode = 30
 	// OpDeleteRow removes the entry under Key, if there is one.
 	OpDeleteRow OpCode = 31
@@ -237,6 +239,8 @@ func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
 		return CodeFenced
 	case o.Code == OpSweepRows:
 		return p.prepareSweep(sp, o, i)
+	case o.patchesRow(p.Level()):
+		return p.preparePatch(sp, o, i)
 	case o.Code > OpLoadRow:
 		return CodeInvalid
 	}

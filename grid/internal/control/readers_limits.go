@@ -14,6 +14,8 @@ type SetLimits struct {
 	// Reader is the reader's number. The command is refused if the space no longer belongs to it.
 	Reader uint64
 	Limits space.Limits
+	// Columns, unless it is zero, is what the command replaces instead of the limits. That needs space.LevelTables.
+	Columns space.Columns
 }
 
 func (*SetLimits) kind() commandKind { return kindSetLimits }
@@ -23,11 +25,15 @@ func (c *SetLimits) apply(d *draft) Reply {
 	if !ok || c.Reader == 0 || def.Source.Number != c.Reader {
 		return refuse(CodeInvalid, "space %d does not belong to the reader", c.Space)
 	}
-	if def.Source.Limits == c.Limits {
+	source := def.Source
+	if c.Columns == (space.Columns{}) {
+		source.Limits = c.Limits
+	} else {
+		source.Columns = c.Columns
+	}
+	if source == def.Source {
 		return Reply{}
 	}
-	source := def.Source
-	source.Limits = c.Limits
 	return d.setCheckedSource(def, source)
 }
 
@@ -35,7 +41,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Reply {
 	next := *def
 	next.Source = source
-	if err := next.Validate(); err != nil && source.Limits != (space.Limits{}) {
+	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || source.Columns != space.Columns{}) {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	d.setSource(def.ID, source)
@@ -44,7 +50,12 @@ func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Rep
 
 // allowsLimits refuses a command with limits below their level.
 func (s *State) allowsLimits(command Command) Reply {
-	_, limits := command.(*SetLimits)
+	set, limits := command.(*SetLimits)
+	if limits && set.Columns != (space.Columns{}) && s.Level < space.LevelTables {
+		reply := refuse(CodeLevel, "following the defaults of columns needs level %d, and the grid is at %d", space.LevelTables, s.Level)
+		reply.Version = s.Version
+		return reply
+	}
 	if add, ok := command.(*AddReader); ok {
 		for i := range add.Spaces {
 			limits = limits || add.Spaces[i].Source.Limits != space.Limits{}
@@ -60,10 +71,10 @@ func (s *State) allowsLimits(command Command) Reply {
 
 // The command is encoded as a definition that has nothing else.
 func (c *SetLimits) encode(e *codec.Encoder) {
-	PutDefinition(e, &space.Definition{ID: c.Space, Source: space.Source{Number: c.Reader, Limits: c.Limits}})
+	PutDefinition(e, &space.Definition{ID: c.Space, Source: space.Source{Number: c.Reader, Limits: c.Limits, Columns: c.Columns}})
 }
 
 func decodeSetLimits(d *codec.Decoder) *SetLimits {
 	def := ReadDefinition(d)
-	return &SetLimits{Space: def.ID, Reader: def.Source.Number, Limits: def.Source.Limits}
+	return &SetLimits{Space: def.ID, Reader: def.Source.Number, Limits: def.Source.Limits, Columns: def.Source.Columns}
 }

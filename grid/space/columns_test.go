@@ -1,0 +1,116 @@
+package space_test
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// newTableSpace returns a loaded space of reader 7 with these columns.
+func newTableSpace(t *testing.T, level space.Level, columns ...space.Column) *priceList {
+	t.Helper()
+	l := newPriceList(t, level)
+	state := space.Definition{ID: 2, Name: "state", Shape: space.ShapeAny, Source: space.Source{ReadOnly: true}}
+	l.def.Source = space.Source{Reader: "shop", Number: 7, State: state.ID}
+	if columns != nil {
+		l.def.Source.Columns = space.NewColumns(1, columns)
+	}
+	l.apply(space.DefineCommand(&state))
+	l.apply(space.DefineCommand(&l.def))
+	l.do(space.Op{Code: space.OpPutRow, Space: state.ID, Kind: space.KindFields, Key: []byte("{0}7"), Value: l.json(`{"loaded":[1]}`)})
+	return l
+}
+
+func (l *priceList) wantValue(key, want string) space.Entry {
+	l.Helper()
+	e, _ := l.p.Get(1, []byte(key))
+	if got, _ := msgp.AppendJSON(nil, e.Value); string(got) != want {
+		l.Errorf("entry %s is %s, want %s", key, got, want)
+	}
+	return e
+}
+
+// A transaction's own mutations give the same values and errors as those of a partition.
+func TestMutationsFollowColumns(t *testing.T) {
+	columns := []space.Column{
+		{Field: "credits", Rules: space.ColumnComputed, Default: msgp.AppendInt(nil, 100)},
+		{Field: "ticket", Rules: space.ColumnComputed | space.ColumnDrawn},
+	}
+	one := msgp.AppendInt(nil, 1)
+	for _, c := range []struct {
+		before string // empty for a new entry
+		m      space.Mutation
+		want   string
+		code   space.Code
+	}{
+		{"", space.Mutation{Code: space.MutAdd, Field: "credits", Arg: one}, `{"credits":101}`, space.OK},
+		{"", space.Mutation{Code: space.MutSet, Field: "ticket", Arg: one}, `{"credits":100,"ticket":1}`, space.OK},
+		{"", space.Mutation{Code: space.MutAdd, Field: "ticket", Arg: one}, "", space.CodeInvalid},
+		{`{"credits":5}`, space.Mutation{Code: space.MutUnset, Field: "credits"}, `{"credits":5}`, space.OK},
+		{`{"credits":5}`, space.Mutation{Code: space.MutHighest, Field: "ticket", Arg: one}, "", space.CodeLoading},
+		{`{"credits":5,"ticket":null}`, space.Mutation{Code: space.MutAdd, Field: "ticket", Arg: one}, `{"credits":5,"ticket":1}`, space.OK},
+	} {
+		l, ms := newTableSpace(t, space.LevelTables, columns...), []space.Mutation{c.m}
+		var before []byte
+		if c.before != "" {
+			before = l.json(c.before)
+			l.do(l.row("k", c.before))
+		}
+		reply := l.apply(space.Command{Ops: []space.Op{{Code: space.OpChange, Space: 1, Kind: space.KindFields, Key: []byte("k"), Flags: space.FlagCreate, Mutations: ms}}})
+		value, err := l.def.Mutate([]byte("k"), space.KindFields, before, ms)
+		if !errors.Is(err, c.code.Err()) || !reflect.DeepEqual(err, reply.Err()) {
+			t.Errorf("%+v: %v, and in the partition %v", c, err, reply.Err())
+		}
+		if c.code == space.OK && !reflect.DeepEqual(l.wantValue("k", c.want).Value, value) {
+			t.Errorf("%+v: %x", c, value)
+		}
+	}
+}
+
+// A patch sets the fields that still have their values, is not written behind, and spares a later entry of its key.
+func TestPatches(t *testing.T) {
+	l := newTableSpace(t, space.LevelTables)
+	l.do(l.row("k", `{"a":1,"b":1,"c":1}`))
+	e := l.wantValue("k", `{"a":1,"b":1,"c":1}`)
+	one, two := l.json("1"), l.json("2")
+	patch := l.def.PatchOp(&e, []space.FieldPatch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
+	l.do(l.row("k", `{"a":1,"b":5,"c":1}`))
+	reply := l.apply(space.Command{Ops: []space.Op{patch}})
+	l.wantValue("k", `{"a":2,"b":5,"d":2}`)
+	changes, err := l.p.Changelog().Read(nil, reply.Seq-1, 1<<20)
+	if err != nil || reply.Results[0].Count != 1 || l.def.Source.WritesBack(&changes[0]) {
+		t.Errorf("%+v, %+v, %v", reply, changes, err)
+	}
+	l.do(space.Op{Code: space.OpTake, Space: 1, Key: []byte("k")})
+	l.do(patch)
+	l.wantValue("k", "")
+	l.do(l.row("k", `{"a":1}`))
+	l.do(patch)
+	l.wantValue("k", `{"a":1}`)
+}
+
+// Columns survive the codec of definitions. Below their level, a partition takes neither them nor a patch.
+func TestColumnsNeedTheirLevel(t *testing.T) {
+	columns := []space.Column{{Field: "a", Rules: space.ColumnComputed, Default: []byte{1}}, {Field: "b", Rules: space.ColumnRenamed, NewName: "c"}}
+	l := newTableSpace(t, space.LevelTables, columns...)
+	def, err := space.DecodeDefinition(space.AppendDefinition(nil, &l.def))
+	if err != nil || def.Source.Columns.Version() != 1 || !reflect.DeepEqual(def.Source.Columns.List(), columns) {
+		t.Errorf("%+v, %v", def.Source.Columns.List(), err)
+	}
+	if code := l.do(def.CheckColumnsOp([]byte("k"))); code != space.OK {
+		t.Errorf("the check of the same columns: %v", code)
+	}
+	if def.Source.Columns = space.NewColumns(2, columns); l.do(def.CheckColumnsOp([]byte("k"))) == space.OK {
+		t.Error("the check of other columns has passed")
+	}
+
+	earlier := newTableSpace(t, space.LevelTables-1)
+	earlier.do(earlier.row("k", `{"a":1}`))
+	e := earlier.wantValue("k", `{"a":1}`)
+	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.do(def.PatchOp(&e, []space.FieldPatch{{Field: "d", New: []byte{1}}})) == space.OK {
+		t.Error("an earlier level has taken columns or a patch")
+	}
+}

@@ -1,0 +1,97 @@
+package space
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// A patch is an OpPutRow with ModeUpdate and KindBytes, from LevelTables on. It is a compare-and-set for each field, so
+// an entry that clients keep writing still gets its other fields. Its value is the entry's order as a uvarint, and
+// for each field three strings: the name, the digest of the expected value, and the new value. Empty means absent.
+
+// patchDigestBytes is how much of a value's fingerprint a patch compares.
+const patchDigestBytes = 16
+
+// FieldPatch replaces a top-level field that still has the value Old. A nil value is an absent field.
+//
+// Deprecated: It is internal to the grid.
+type FieldPatch struct {
+	Field    string
+	Old, New []byte
+}
+
+// PatchOp returns a reader's operation that applies patches to an entry, and keeps its lease. It does nothing if the
+// entry has been removed since it was read. Result.Count is the number of fields that no longer had their Old value.
+// It fails with CodeClaimed while a claim hides the entry.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) PatchOp(e *Entry, patches []FieldPatch) Op {
+	b := binary.AppendUvarint(nil, e.Order)
+	for _, x := range patches {
+		b = appendBytes(appendBytes(appendString(b, x.Field), patchDigest(x.Old)), x.New)
+	}
+	return Op{Code: OpPutRow, Mode: ModeUpdate, Kind: KindBytes, Space: d.ID, Target: d.Source.Number, Key: e.Key, Value: b}
+}
+
+// CheckColumnsOp returns a reader's operation that changes nothing, and fails with CodeConflict unless the partition
+// has the Source.Columns of d. key is any key of the partition.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) CheckColumnsOp(key []byte) Op {
+	o := d.PatchOp(&Entry{Key: key}, nil)
+	o.Match = d.Source.Columns.checksum()
+	return o
+}
+
+func patchDigest(value []byte) []byte {
+	if value == nil {
+		return nil
+	}
+	return Fingerprint(value)[:patchDigestBytes]
+}
+
+func (o *Op) patchesRow(level Level) bool {
+	return o.Code == OpPutRow && o.Mode == ModeUpdate && o.Kind == KindBytes && level >= LevelTables
+}
+
+func (p *Partition) preparePatch(sp *entries, o *Op, i int) Code {
+	if o.Match != 0 {
+		if o.Match != sp.def.Source.Columns.checksum() {
+			return CodeConflict
+		}
+		return OK
+	}
+	e, n, code := p.touch(sp, o.Key)
+	from := decoder{b: o.Value}
+	if order := from.uvarint(); code != OK || !e.exists || e.entry.Order != order || e.entry.Kind != KindFields {
+		return code
+	}
+	value, missed := e.entry.Value, 0
+	for len(from.b) > 0 {
+		name, expected, next := from.string(), from.bytes(), from.bytes()
+		var err error
+		switch old, _ := msgp.Field(value, name); {
+		case from.failed || len(next) > 0 && !msgp.IsCanonical(next):
+			return CodeInvalid
+		case !bytes.Equal(expected, patchDigest(old)):
+			missed++
+		case len(next) == 0:
+			value, err = msgp.UnsetField(nil, value, name)
+		default:
+			value, err = msgp.SetField(nil, value, name, next)
+		}
+		if err != nil {
+			return editCode(err)
+		}
+	}
+	if p.prep.results[i].Count = missed; bytes.Equal(value, e.entry.Value) {
+		return OK
+	}
+	if code := p.writeRow(sp, &Op{Kind: KindFields, Value: value}, e); code != OK {
+		return code
+	}
+	p.prep.results[i].Version, p.prep.made[i] = unnumbered, n
+	return OK
+}
