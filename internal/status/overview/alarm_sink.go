@@ -77,6 +77,12 @@ func sinkAway(v *View, s *Sink) Alarm {
 	}
 }
 
+// Parts of the warnings of a PostgreSQL sink, which tell their kinds apart. Members of earlier releases send only the text.
+const (
+	fieldWithoutColumn = "had no column and was not written"
+	foreignRows        = "that the sink did not write"
+)
+
 func sinkRefused(v *View, s *Sink) Alarm {
 	switch {
 	case s.DeadLetters > 0:
@@ -94,6 +100,18 @@ func sinkRefused(v *View, s *Sink) Alarm {
 	case s.warning != "" && s.Host != "":
 		return Alarm{
 			Says:    fmt.Sprintf("Sink %s, hosted by %s, needs attention: %s", s.Name, s.Host, s.warning),
+			Do:      "Delivery continues. To see all of its warnings:",
+			Command: v.command("pump status " + shellWord(s.Name)),
+		}
+	case strings.Contains(s.warning, fieldWithoutColumn):
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s has left a field out of its table: %s.", s.Name, s.warning),
+			Do:      "Add the column and write the field again, or stop writing it. To see all such fields:",
+			Command: v.command("pump status " + shellWord(s.Name)),
+		}
+	case s.warning != "" && !strings.Contains(s.warning, foreignRows):
+		return Alarm{
+			Says:    fmt.Sprintf("Sink %s needs attention: %s", s.Name, s.warning),
 			Do:      "Delivery continues. To see all of its warnings:",
 			Command: v.command("pump status " + shellWord(s.Name)),
 		}

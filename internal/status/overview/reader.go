@@ -2,6 +2,7 @@ package overview
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -44,6 +45,12 @@ type Reader struct {
 	Tables   []ReaderTable `json:"tables,omitempty"`
 	// Warnings are conditions that do not stop the reader, such as a column that it leaves out.
 	Warnings []string `json:"warnings,omitempty"`
+	// Differences say where entries of a table that the grid owns are known to differ from their rows, and why.
+	Differences []string `json:"differences,omitempty"`
+	// RoundsAsked counts the requests to bring back what the database has computed, and RoundsDone is the last
+	// that has been carried out. A wait for the reader makes one.
+	RoundsAsked uint64 `json:"rounds_asked,omitempty"`
+	RoundsDone  uint64 `json:"rounds_done,omitempty"`
 	// Position is how far the database's log has been applied, and Head where that log ends, in bytes.
 	// Head is 0 while the database does not answer.
 	Position uint64 `json:"position"`
@@ -158,7 +165,15 @@ func readerBehind(v *View, r *Reader) Alarm {
 }
 
 func readerRefused(v *View, r *Reader) Alarm {
-	if r.DeadLetters == 0 {
+	switch {
+	case r.DeadLetters > 0:
+	case len(r.Differences) > 0:
+		return Alarm{
+			after: readerPatience,
+			Says:  fmt.Sprintf("Reader %s has entries that differ from their rows: %s.", r.Name, strings.Join(r.Differences, "; ")),
+			Do:    "Fix the cause. Then check that they are equal:", Command: v.command("reader wait " + shellWord(r.Name)),
+		}
+	default:
 		return Alarm{}
 	}
 	return Alarm{
