@@ -37,6 +37,8 @@ type orderedSession struct {
 	wrote   bool
 	// retryLater says that a dead letter may succeed in another transaction.
 	retryLater bool
+
+	migrations migrations
 }
 
 // transaction is the changes of one transaction of the grid.
@@ -94,6 +96,9 @@ func (w *Writer) transactOrderedOnce(ctx context.Context, fn func(*orderedSessio
 		}
 		defer blockers.stop()
 		if err := fn(o); err != nil {
+			return err
+		}
+		if err := o.checkMigrations(); err != nil {
 			return err
 		}
 		return o.sealHeld()

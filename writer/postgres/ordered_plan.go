@@ -143,11 +143,10 @@ func (p *plan) add(s *step) error {
 		return errRowExists
 	}
 	inserts := s.kind != stepUpdate && !was.exists
-	row, why := s.layout.encode(s, inserts)
-	if why != nil {
-		return why
+	row, err := p.o.encodeMigrated(s, inserts)
+	if err != nil {
+		return err
 	}
-	p.o.noteUnmapped(s)
 	if p.found[s.row()] = (presence{exists: true}); inserts && s.layout.existing.spelling != spellingExact {
 		p.inserted[s.layout] = append(p.inserted[s.layout], s)
 	}

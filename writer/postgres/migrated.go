@@ -1,0 +1,136 @@
+package postgres
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// A change may be older than a migration of its table. Only the reader can tell what became of the columns, and records
+// that in the space's definition, with the version of the catalog that it has seen. A batch follows that record, and
+// commits only if the tables still have those versions.
+
+// outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text.
+const outdatedQuery = `SELECT coalesce(min(name), '') FROM unnest($1::text[], $2::bigint[]) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
+
+// migrations has the record that a session follows for each table that it has written.
+type migrations map[*layout]migration
+
+type migration struct {
+	version uint64         // 0 if there is no record
+	columns []space.Column // those that a migration concerns
+}
+
+// migrationOf returns the record of a step's table, which stays the same throughout the session.
+func (o *orderedSession) migrationOf(s *step) migration {
+	m, known := o.migrations[s.layout]
+	if known || !s.layout.existing.ofReader || o.w.cfg.Definition == nil {
+		return m
+	}
+	if def := o.w.cfg.Definition(s.change.Space); def != nil {
+		m.version = def.Source.Columns.Version()
+		m.columns = slices.DeleteFunc(def.Source.Columns.List(), func(c space.Column) bool {
+			return c.Rules&(space.ColumnStale|space.ColumnHeld|space.ColumnForwarded) == 0
+		})
+	}
+	if o.migrations == nil {
+		o.migrations = migrations{}
+	}
+	o.migrations[s.layout] = m
+	return m
+}
+
+// encodeMigrated is layout.encode for a table that may have been migrated. It also notes the fields without a column.
+func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, error) {
+	columns, current := o.migrationOf(s).columns, s
+	if len(columns) > 0 {
+		var err error
+		if current, err = s.migrated(columns); err != nil {
+			return nil, err
+		}
+	}
+	row, why := s.layout.encode(current, inserts)
+	if why != nil {
+		return nil, why
+	}
+	o.noteUnmapped(current)
+	row.step = s
+	for _, c := range columns { // an outdated value must not come along with a whole row
+		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.name == c.Field })
+		if at >= 0 && c.Rules&space.ColumnStale != 0 && !inserts && !current.changes(c.Field) {
+			row.mask[at] = 0
+		}
+	}
+	return row, nil
+}
+
+// migrated returns a copy of a step in which the fields of renamed columns have the new names. It refuses a step that
+// changes a held field.
+func (s *step) migrated(columns []space.Column) (_ *step, err error) {
+	next, change := *s, *s.change
+	next.change = &change
+	for _, c := range columns {
+		switch {
+		case c.Rules&space.ColumnHeld != 0 && s.changes(c.Field):
+			return nil, &fault{c.Field, "the column was renamed, replaced or rewritten, and this write may rest on a value from before " +
+				"(drop the letter, run spacegrid reader wait, and make the write again)"}
+		case c.Rules&space.ColumnForwarded == 0:
+			continue
+		case !s.layout.existing.fields[c.NewName]:
+			return nil, fmt.Errorf("postgres: column %s of table %s was renamed to %s, and the sink waits for its new settings", c.Field, s.layout.table, c.NewName)
+		}
+		for _, value := range []*[]byte{&change.Value, &change.Before, &next.before} {
+			if *value, err = renameField(*value, c.Field, c.NewName); err != nil {
+				return nil, &fault{c.Field, err.Error()}
+			}
+		}
+	}
+	return &next, nil
+}
+
+// changes reports whether a step gives a field another value.
+func (s *step) changes(field string) bool {
+	before := s.before
+	if before == nil && s.kind != stepCreate {
+		before = s.change.Before
+	}
+	old, _ := msgp.Field(before, field)
+	now, _ := msgp.Field(s.change.Value, field)
+	return !bytes.Equal(old, now)
+}
+
+func renameField(fields []byte, from, to string) ([]byte, error) {
+	value, found := msgp.Field(fields, from)
+	if !found {
+		return fields, nil
+	}
+	without, err := msgp.UnsetField(nil, fields, from)
+	if err != nil {
+		return nil, err
+	}
+	return msgp.SetField(nil, without, to, value)
+}
+
+// checkMigrations fails if the reader has not seen the present columns of a table that the session has written. It
+// comes last, because only the locks of the writes keep a migration out.
+func (o *orderedSession) checkMigrations() error {
+	var names []string
+	var versions []int64
+	for l, m := range o.migrations {
+		if m.version != 0 {
+			names, versions = append(names, l.table.quoted()), append(versions, int64(m.version))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	var outdated string
+	if err := o.tx.QueryRow(o.ctx, outdatedQuery, names, versions).Scan(&outdated); err != nil || outdated == "" {
+		return err
+	}
+	return fmt.Errorf("postgres: table %s has been altered, and the sink waits until its reader has followed that (spacegrid reader status %s)", outdated, o.w.cfg.Name)
+}
