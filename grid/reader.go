@@ -122,10 +122,14 @@ func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool)
 func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.readerStatuses(ctx, "") }
 
 // WaitReader blocks until a reader has loaded its tables, and has applied everything that the database
-// had committed before the call, including changes of columns. It also waits while the reader is failing. If ctx ends first, the
-// error says what the reader is doing. It returns ErrNotFound if there is no such reader.
+// had committed before the call, including changes of columns. In the tables that the grid owns, that is what the
+// database has computed for the rows that the sink had written; call FlushSink first to cover all writes. Entries that cannot
+// become equal to their rows do not hold it up: ReaderStatus.Differences lists them afterwards.
+//
+// It also waits while the reader is failing. If ctx ends first, the error says what the reader is doing. It returns
+// ErrNotFound if there is no such reader.
 func (g *Grid) WaitReader(ctx context.Context, name string) error {
-	var target, term uint64
+	var target, term, round uint64
 	last := ReaderStatus{State: overview.ReaderStarting}
 	for {
 		all, err := g.readerStatuses(ctx, name)
@@ -138,10 +142,14 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 			return readers.NoReader(name)
 		default:
 			last = all[at]
+			if last.Term != term || round == 0 || last.RoundsAsked < round {
+				round = last.RoundsAsked
+			}
 			if last.State != overview.ReaderFollowing || last.Term != term || target == 0 {
 				target, term = last.Head, last.Term // a new load may be of another server
 			}
-			if last.State == overview.ReaderLoaded || last.State == overview.ReaderFollowing && target != 0 && last.Position >= target {
+			followed := last.State == overview.ReaderFollowing && target != 0 && last.Position >= target
+			if (last.State == overview.ReaderLoaded || followed) && last.RoundsDone >= round {
 				return nil
 			}
 		}
@@ -149,6 +157,22 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 			return fmt.Errorf("grid: reader %s is still %s: %w", name, last.Describe(), ctx.Err())
 		}
 	}
+}
+
+// RefreshReader gives the entries of a table that the grid owns the values that some columns have in the database, as
+// after a backfill in SQL. table names the table or its space. A field keeps a write that the sink has not delivered
+// yet. It returns once the request is recorded, and WaitReader blocks until it has been carried out.
+//
+// It returns ErrNotFound if there is no such reader, and ErrInvalid for a table or column that the reader does not
+// have. It needs space.LevelTables.
+func (g *Grid) RefreshReader(ctx context.Context, name, table string, columns ...string) error {
+	if err := g.needLevel(ctx, space.LevelTables, "reading columns again"); err != nil {
+		return err
+	}
+	if table == "" || len(columns) == 0 {
+		return &space.Error{Code: space.CodeInvalid, Detail: "a refresh without a table or columns", Hint: "nothing was changed; name the columns to read again"}
+	}
+	return g.askAboutReader(ctx, &readers.Request{Do: source.DoReload, Reader: name, Table: table, Columns: columns}, new(struct{}))
 }
 
 // VerifyReader compares every table of a reader with its space, row by row, while both stay in use.

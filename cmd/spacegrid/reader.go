@@ -38,7 +38,7 @@ With load: on-miss, a row is loaded when its key is first used.`,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	c.AddCommand(a.readerPlanCommand(), a.readerAddCommand(), a.readerAlterCommand(), a.readerStatusCommand(), a.readerWaitCommand(), a.readerVerifyCommand(),
-		a.readerResumeCommand(), a.readerRemoveCommand())
+		a.readerRefreshCommand(), a.readerResumeCommand(), a.readerRemoveCommand())
 	return c
 }
 
@@ -136,7 +136,8 @@ func (a *app) showReaderNotes(ctx context.Context, g *grid.Grid, name, kind, con
 // afterReaderChange waits for a reader, or says how to. done is what has been done to it.
 func (a *app) afterReaderChange(c *cobra.Command, name, done string, wait bool) error {
 	if wait {
-		return a.waitForReader(c, name)
+		_, err := a.waitForReader(c, name)
+		return err
 	}
 	a.Notef("reader %s is %s: spacegrid reader wait %[1]s shows its progress", name, done)
 	return nil
@@ -148,9 +149,13 @@ func (a *app) readerWaitCommand() *cobra.Command {
 		Short: "Wait until a reader has loaded its tables and caught up",
 		Long: `Wait returns when the spaces have everything that the database had committed before the
 call. It shows the progress of a load, and why a reader is waiting. It has no time limit
-unless --timeout is given.`,
+unless --timeout is given.
+
+For tables that the grid owns, run pump flush first. The entries then have the defaults, the
+generated columns and what triggers have set. The exit status is 5 if entries are known to
+differ from their rows.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error { return a.waitForReader(c, args[0]) },
+		RunE: func(c *cobra.Command, args []string) error { return a.waitUntilEqual(c, args[0]) },
 	}
 }
 
@@ -224,22 +229,36 @@ func (w *loadWatch) end() {
 	w.bar = nil
 }
 
-func (a *app) waitForReader(c *cobra.Command, name string) error {
+// waitUntilEqual is waitForReader, except that known differences are a failure.
+func (a *app) waitUntilEqual(c *cobra.Command, name string) error {
+	equal, err := a.waitForReader(c, name)
+	if err == nil && !equal {
+		return cli.Exit(cli.ExitConflict)
+	}
+	return err
+}
+
+// waitForReader also reports whether no entries are known to differ from their rows.
+func (a *app) waitForReader(c *cobra.Command, name string) (equal bool, err error) {
 	var all []grid.ReaderStatus
-	err := a.withReader(c, name, func(ctx context.Context, g *grid.Grid) (err error) {
+	err = a.withReader(c, name, func(ctx context.Context, g *grid.Grid) (err error) {
 		if err = g.WaitReader(ctx, name); err == nil {
 			all, err = readersNamed(ctx, g, name)
 		}
 		return err
 	})
 	if err != nil {
-		return err
+		return false, err
 	}
-	a.Notef("reader %s is up to date", name)
+	if equal = len(all[0].Differences) == 0; equal {
+		a.Notef("reader %s is up to date", name)
+	} else {
+		a.Notef("reader %s has caught up as far as it can, and entries differ from their rows", name)
+	}
 	for _, line := range readerAdvice(&all[0]) {
 		a.Notef("warning: %s", cli.Printable(line))
 	}
-	return nil
+	return equal, nil
 }
 
 func (a *app) readerVerifyCommand() *cobra.Command {
@@ -248,8 +267,7 @@ func (a *app) readerVerifyCommand() *cobra.Command {
 		Short: "Compare a reader's tables with their spaces",
 		Long: `Verify reads every row and every entry, while both sides stay in use. It counts rows without
 an entry (missing), entries without a row (extra), and keys whose values differ, and names
-the columns. Values are compared by the column's type. In a table that the grid owns, generated
-columns and those that triggers set are skipped.
+the columns. Values are compared by the column's type. An absent field equals NULL.
 
 A key that is written during the comparison may only be counted as changing. The exit status
 is 5 if anything is missing, extra or different. It has no time limit unless --timeout is given.`,

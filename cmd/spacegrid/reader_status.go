@@ -135,5 +135,5 @@ func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 	if s.DeadLetters > 0 {
 		lines = append(lines, fmt.Sprintf("rows that cannot be entries are left out (%d); list them with: spacegrid %s", s.DeadLetters, overview.DeadLettersCommand))
 	}
-	return append(lines, s.Warnings...)
+	return slices.Concat(lines, s.Differences, s.Warnings)
 }

@@ -22,20 +22,33 @@ SELECT (SELECT md5(concat(to_regclass(name)::oid, string_agg(' ' || xmin::text, 
 	FROM pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0)
 FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
 
+// labelledStampQuery is stampQuery with a second text, which changes with the labels of the table's enums.
+const labelledStampQuery = `
+SELECT stamp, coalesce((SELECT md5(string_agg(array_to_string(` + enumLabels + `, ''), '' ORDER BY attnum))
+	FROM pg_attribute a WHERE attrelid = to_regclass(name) AND attnum > 0 AND atttypid >= ` + firstUserOID + `), '')
+FROM ROWS FROM (unnest($1::text[]), unnest(ARRAY(` + stampQuery + `))) WITH ORDINALITY AS tables(name, stamp, at) ORDER BY at`
+
+// firstUserOID is the least OID of a type that is not built in.
+const firstUserOID = "16384"
+
 const numbersQuery = `SELECT attname::text, attnum, attisdropped FROM pg_attribute WHERE attrelid = $1 AND attnum > 0`
 
 // Layouts implements source.Source. It takes one query unless a table has changed.
 func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	stamps, err := readStamps(ctx, db.pool, db.config.Tables...)
+	var stamps []struct{ Columns, Labels string }
+	rows, err := db.pool.Query(ctx, labelledStampQuery, quotedNames(db.config.Tables))
+	if err == nil {
+		stamps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Columns, Labels string }])
+	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
 	layouts := make([]source.Layout, len(stamps))
 	for i, stamp := range stamps {
 		t := db.described[i].Load()
-		if t == nil || t.stamp != stamp {
+		if t == nil || t.stamp != stamp.Columns {
 			t, err = db.describeAgain(ctx, i)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
@@ -46,6 +59,9 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 			}
 		}
 		layouts[i] = source.Layout{Dropped: t.dropped, Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
+		if t.followed() {
+			layouts[i].Version = t.stamp + stamp.Labels
+		}
 		for _, c := range t.codec.Table.Columns {
 			layouts[i].Columns = append(layouts[i].Columns, source.Column{Name: c.Name, Number: t.numbers[c.Name], Mapped: t.codec.Position(c.Name) >= 0})
 		}
@@ -135,12 +151,16 @@ func (t *tableConfig) withUsableColumns(described *pgtable.Table) (_ *tableConfi
 	return &current, warnings
 }
 
-func readStamps(ctx context.Context, q pgtable.Querier, tables ...tableConfig) (stamps []string, err error) {
+func quotedNames(tables []tableConfig) []string {
 	names := make([]string, len(tables))
 	for i := range tables {
 		names[i] = tables[i].quoted
 	}
-	rows, err := q.Query(ctx, stampQuery, names)
+	return names
+}
+
+func readStamps(ctx context.Context, q pgtable.Querier, tables ...tableConfig) (stamps []string, err error) {
+	rows, err := q.Query(ctx, stampQuery, quotedNames(tables))
 	if err == nil {
 		stamps, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}

@@ -61,6 +61,9 @@ func (db *database) computedColumns(ctx context.Context, t *table) (names []stri
 func (t *table) compareLiterally(pairs []source.Pair, computed []string, d *source.Differences) map[string][]mismatch {
 	undecided := map[string][]mismatch{}
 	for i, pair := range pairs {
+		if pair.Whole {
+			d.Fields[i] = t.lackedBy(&pair)
+		}
 		for field, value := range msgp.EachField(pair.Entry) {
 			name := string(field)
 			want, ok := msgp.Field(pair.Row, name)
@@ -69,7 +72,7 @@ func (t *table) compareLiterally(pairs []source.Pair, computed []string, d *sour
 			}
 			switch {
 			case msgp.Compare(value, want) == 0:
-			case slices.Contains(computed, name):
+			case !pair.Whole && slices.Contains(computed, name):
 				if !slices.Contains(d.Skipped, name) {
 					d.Skipped = append(d.Skipped, name)
 				}
@@ -83,6 +86,17 @@ func (t *table) compareLiterally(pairs []source.Pair, computed []string, d *sour
 		}
 	}
 	return undecided
+}
+
+// lackedBy returns the columns outside the key that have a value in the row, and no field in the entry.
+func (t *table) lackedBy(pair *source.Pair) (names []string) {
+	for field, value := range msgp.EachField(pair.Row) {
+		name := string(field)
+		if _, has := msgp.Field(pair.Entry, name); !has && msgp.KindOf(value) != msgp.Nil && !slices.Contains(t.keyColumns(), name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // textOf returns the text form of a field, unless it is nil, has no column, or does not fit it.

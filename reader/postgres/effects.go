@@ -69,7 +69,11 @@ func (db *database) notesOn(ctx context.Context, t *table) (notes []string, err 
 		} else if x.writesOnlyOtherTables(t) {
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("trigger %s on table %s %s; the entries do not get what it writes", x.Name, x.Table, does))
+		effect := "the entries do not get what it writes"
+		if x.Own {
+			effect = "an entry gets that after the sink has written its own row, and not otherwise"
+		}
+		notes = append(notes, fmt.Sprintf("trigger %s on table %s %s; %s", x.Name, x.Table, does, effect))
 	}
 	var name, parent, actions string
 	rows, err := db.pool.Query(ctx, cascadesQuery, t.codec.Table.OID)

@@ -19,8 +19,9 @@ SELECT coalesce(to_regclass($2)::oid, 0),
 	left(md5(coalesce(string_agg(attnum::text, ',' ORDER BY attname), '')), 16),
 	left(md5(coalesce(string_agg(xmin::text, ',' ORDER BY attname), '')), 16),
 	coalesce((SELECT concat(p.oid, ':', p.xmin, ':', r.oid) FROM pg_publication p
-		LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = $1 WHERE pubname = $4), '')
-FROM pg_attribute WHERE attrelid = $1 AND attname = ANY ($3::text[])`
+		LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = $1 WHERE pubname = $4), ''),
+	coalesce(left(md5(nullif(string_agg(array_to_string(` + enumLabels + `, ''), '' ORDER BY attname), '')), 16), '')
+FROM pg_attribute a WHERE attrelid = $1 AND attname = ANY ($3::text[])`
 
 // loadState is what the grid stores with a load, as JSON. Following compares the database with it.
 type loadState struct {
@@ -42,6 +43,8 @@ type tableLayout struct {
 	// column or the way in which it is converted. Both are empty in the state of version 0.5.0.
 	Settings string `json:"settings,omitempty"`
 	Types    string `json:"types,omitempty"`
+	// Labels changes with the labels of the enums in the mapped columns. It is empty without any, and in the state of version 0.6.0.
+	Labels string `json:"labels,omitempty"`
 	// Listed has the attnum of each column that the settings list, to tell a renamed one from a dropped one.
 	Listed []int `json:"listed,omitempty"`
 	// Stale is set until the grid has read the table again.
@@ -63,7 +66,7 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 		if err == nil {
 			l := &layouts[i]
 			*l = t.layoutOfSettings(&db.config.Tables[i])
-			_, err = pgx.ForEachRow(rows, []any{&l.OID, &l.Files, &l.Numbers, &l.Columns, &l.Publication}, func() error { return nil })
+			_, err = pgx.ForEachRow(rows, []any{&l.OID, &l.Files, &l.Numbers, &l.Columns, &l.Publication, &l.Labels}, func() error { return nil })
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the catalog for %s: %w", t, err)
@@ -96,6 +99,6 @@ func fingerprint(texts []string) string {
 // is in the stream. The truncation of a single partition is not.
 func (l *tableLayout) continues(earlier *tableLayout, t *table) bool {
 	same := l.OID == earlier.OID && l.Publication == earlier.Publication && l.Numbers == earlier.Numbers &&
-		l.Settings == earlier.Settings && l.Types == earlier.Types
+		l.Settings == earlier.Settings && l.Types == earlier.Types && (l.Labels == earlier.Labels || earlier.Labels == "")
 	return same && (l.Files == earlier.Files || l.Columns == earlier.Columns && t.codec.Table.Kind != 'p')
 }

@@ -18,7 +18,6 @@ var _ source.ParkedFinder = (*database)(nil)
 
 // Parked implements source.ParkedFinder. A sink that has not created its tables yet holds nothing.
 func (db *database) Parked(ctx context.Context, sink string, id space.ID, keys [][]byte) (parked [][]byte, err error) {
-	const undefinedTable = "42P01"
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	rows, err := db.pool.Query(ctx, parkedQuery, sink, int32(id), keys)

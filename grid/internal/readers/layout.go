@@ -49,7 +49,7 @@ func (o *observedLayouts) differ(earlier *observedLayouts) bool {
 		if earlier.layouts != nil {
 			old = earlier.layouts[i]
 		}
-		if l := &o.layouts[i]; l.Columns != nil && (!slices.Equal(l.Columns, old.Columns) || !slices.Equal(l.Fields, old.Fields)) {
+		if l := &o.layouts[i]; l.Columns != nil && (!slices.Equal(l.Columns, old.Columns) || !slices.Equal(l.Fields, old.Fields) || l.Version != old.Version) {
 			return true
 		}
 	}

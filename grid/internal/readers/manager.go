@@ -42,6 +42,9 @@ type Request struct {
 	Reader string `json:"reader,omitempty"`
 	Kind   string `json:"kind,omitempty"`
 	Config string `json:"config,omitempty"`
+	// Table and Columns limit source.DoReload to some columns of one table. The reader need not be paused then.
+	Table   string   `json:"table,omitempty"`
+	Columns []string `json:"columns,omitempty"`
 	// Version is that of the sender's control state. The answer is of that state or a later one.
 	Version uint64 `json:"version,omitempty"`
 }
@@ -153,12 +156,40 @@ func (m *Manager) host(ctx context.Context, reader cluster.Reader, pause pause, 
 		defer m.mu.Unlock()
 		delete(m.runs, reader.Number)
 	}()
-	// The only request to a host says that the tables have been verified.
-	defer m.Node.Connectors().Handle(connectorPrefix+reader.Name, func(context.Context, []byte) ([]byte, error) {
+	defer m.Node.Connectors().Handle(connectorPrefix+reader.Name, r.answer)()
+	return r.loop(ctx)
+}
+
+// answer handles a request to the host. An empty one says that the tables have been verified. Any other is a Request
+// to read columns again, and is answered with the reason for a refusal, if there is one.
+func (r *run) answer(ctx context.Context, request []byte) ([]byte, error) {
+	if len(request) == 0 {
 		r.progress.update(func(s *overview.Reader) { s.Reloaded = "" })
 		return nil, nil
-	})()
-	return r.loop(ctx)
+	}
+	var q Request
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, err
+	}
+	if err := r.owned.refresh(ctx, q.Table, q.Columns); err != nil {
+		return []byte(err.Error()), ctx.Err()
+	}
+	return nil, nil
+}
+
+// refresh passes a request to read columns again to the reader's host.
+func (m *Manager) refresh(ctx context.Context, name string, request []byte) ([]byte, error) {
+	if _, err := m.named(name); err != nil {
+		return nil, err
+	}
+	refusal, err := m.Node.Connectors().Call(ctx, connectorPrefix+name, request)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: the host of reader %s: %w", cluster.ErrUnavailable, name, err)
+	case len(refusal) > 0:
+		return nil, invalid(errors.New(string(refusal)))
+	}
+	return json.Marshal(nil)
 }
 
 // open opens the source of a reader. It does not connect.
@@ -279,6 +310,7 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return marshal(m.nextIDs(ctx, request))
 	case DoStatus:
 		if r := m.runOf(q.Reader); r != nil {
+			r.owned.askRound()
 			r.probe(ctx)
 		}
 		return json.Marshal(m.statuses())
@@ -287,6 +319,9 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	case DoVerify:
 		return marshal(m.verify(ctx, q.Reader))
 	case source.DoResume, source.DoReload:
+		if q.Table != "" {
+			return m.refresh(ctx, q.Reader, request)
+		}
 		return nil, m.resume(ctx, &q)
 	case source.DoPrune:
 		return marshal(m.prune(access.With(ctx, nil), q.Reader))

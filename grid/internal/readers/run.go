@@ -43,6 +43,7 @@ type run struct {
 	log      *slog.Logger
 	progress progress
 	db       atomic.Pointer[database] // nil until it is open
+	owned    *ownedTables
 	// lost is why the database cannot continue from the positions. It forces a load.
 	lost error
 }
@@ -50,6 +51,7 @@ type run struct {
 func newRun(m *Manager, reader cluster.Reader, term uint64) *run {
 	r := &run{Manager: m, reader: reader, term: term, log: m.Logger.With("reader", reader.Name)}
 	r.progress.status = overview.Reader{Name: reader.Name, Host: string(m.Node.Name()), Term: term, State: overview.ReaderStarting}
+	r.owned = newOwnedTables(r)
 	return r
 }
 
@@ -69,6 +71,7 @@ func (r *run) loop(ctx context.Context) error {
 			r.probe(ctx)
 		}
 	})
+	probing.Go(func() { r.owned.loop(ctx) })
 	if !r.pause.paused {
 		probing.Go(func() { r.followLimits(ctx) })
 	}
@@ -181,6 +184,12 @@ func (r *run) work(ctx context.Context, db *database) error {
 	}
 	if err := r.adoptLayouts(ctx, db, w); err != nil {
 		return err
+	}
+	for i, t := range db.tables {
+		if t.Owner == source.OwnerGrid && slices.Contains(w.unloaded(i), true) {
+			r.owned.awaitRound(ctx)
+			break
+		}
 	}
 	if err := r.load(ctx, db, w); err != nil {
 		return err

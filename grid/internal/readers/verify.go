@@ -43,6 +43,7 @@ type Comparison struct {
 	// column counts as one.
 	Columns []string `json:"columns,omitempty"`
 	// Skipped names the columns that differ but are not counted, because the database computes them.
+	// It is empty from space.LevelTables on.
 	Skipped []string `json:"skipped,omitempty"`
 }
 
@@ -203,7 +204,8 @@ func (v *verifier) judge(ctx context.Context) error {
 	}
 	if v.db.tables[v.table].Owner == source.OwnerGrid {
 		err = v.Grid.FlushSink(ctx, v.reader.Name)
-	} else {
+	}
+	if err == nil && v.whole() {
 		err = v.Grid.WaitReader(ctx, v.reader.Name)
 	}
 	if err != nil {
@@ -255,7 +257,7 @@ func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState
 			s := keyState{version: entries[i].Version, equal: entries[i].Version == 0}
 			if row, ok := rows[string(key)]; ok {
 				if s.row, s.equal = string(space.Fingerprint(row)), v.equal(&entries[i], row); !s.equal && s.version != 0 {
-					pairs, unequal = append(pairs, source.Pair{Entry: entries[i].Value, Row: row}), append(unequal, len(states))
+					pairs, unequal = append(pairs, source.Pair{Entry: entries[i].Value, Row: row, Whole: v.whole()}), append(unequal, len(states))
 				}
 			}
 			states = append(states, s)
@@ -305,8 +307,9 @@ func union(a, b []string) []string {
 // readEntries returns the entry for each key, which is zero if there is none.
 func readEntries(ctx context.Context, router *cluster.Router, id space.ID, keys [][]byte) ([]space.Entry, error) {
 	lookups, count := make([]*cluster.Lookup, len(keys)), len(router.State().Table)
+	untouched := router.State().Level >= space.LevelEviction
 	for i, key := range keys {
-		lookups[i] = &cluster.Lookup{Get: cluster.Get{Partition: space.PartitionOf(key, count), Space: id, Key: key}}
+		lookups[i] = &cluster.Lookup{Get: cluster.Get{Partition: space.PartitionOf(key, count), Space: id, Key: key, Untouched: untouched}}
 	}
 	if len(keys) > 0 {
 		router.Read(ctx, cluster.Linearizable, slices.Clone(lookups))
@@ -333,8 +336,14 @@ func (db *database) lookUp(ctx context.Context, table int, keys [][]byte) (map[s
 	return values, err
 }
 
-// equal reports whether an entry matches a row literally. If the grid owns the table, only the entry's fields
-// are compared, because the database fills in the columns that it lacks.
+// whole reports whether entries get all that the database does to their rows.
+func (v *verifier) whole() bool {
+	_, rereads := v.db.Source.(source.Rereader)
+	return v.db.tables[v.table].Owner != source.OwnerGrid || rereads && v.router.State().Level >= space.LevelTables
+}
+
+// equal reports whether an entry matches a row literally. If the grid owns the table, an absent field equals NULL.
+// Unless the entries are whole, it equals any value, because the database fills in the columns that an entry lacks.
 func (v *verifier) equal(e *space.Entry, row []byte) bool {
 	if same := bytes.Equal(e.Value, row); e.Version == 0 || same || v.db.tables[v.table].Owner != source.OwnerGrid {
 		return e.Version != 0 && same
@@ -345,6 +354,11 @@ func (v *verifier) equal(e *space.Entry, row []byte) bool {
 			column = msgp.AppendNil(nil)
 		}
 		if msgp.Compare(value, column) != 0 {
+			return false
+		}
+	}
+	for name, column := range msgp.EachField(row) {
+		if v.whole() && msgp.KindOf(column) != msgp.Nil && field(e.Value, string(name)) == nil {
 			return false
 		}
 	}

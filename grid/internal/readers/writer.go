@@ -37,7 +37,8 @@ const (
 	kindPosition = "position"
 	kindSnapshot = "snapshot" // in partition 0: the source's state for the last load
 	kindDead     = "dead"
-	kindTable    = "table" // in partition 0: a tableRecord
+	kindTable    = "table"   // in partition 0: a tableRecord
+	kindColumns  = "columns" // in partition 0: a columnsRecord, which ownedTable reads and writes
 )
 
 // position is what a partition has of a reader.

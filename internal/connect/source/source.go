@@ -100,6 +100,8 @@ type Layout struct {
 	Dropped []int
 	// Fields declares the mapped columns, as in a Description.
 	Fields []space.Field
+	// Version changes whenever a column of a followed table is altered, even if its name and its type stay.
+	Version string
 	// Warnings say what keeps the table, or one of its columns, from being mapped.
 	Warnings []string
 }
@@ -121,7 +123,11 @@ type Migration struct {
 }
 
 // Pair is the values of an entry and of its row.
-type Pair struct{ Entry, Row []byte }
+type Pair struct {
+	Entry, Row []byte
+	// Whole also compares the columns that the database computes, and those outside the key that the entry lacks.
+	Whole bool
+}
 
 // Differences is the result of comparing pairs.
 type Differences struct {
@@ -189,7 +195,7 @@ type Source interface {
 	Snapshot(ctx context.Context, restart bool) (Snapshot, error)
 	Migrator
 	// Compare compares entries of a table with OwnerGrid with their rows, by the types of the columns.
-	// Columns that an entry lacks are not compared.
+	// Columns that an entry lacks are compared only in a Pair with Whole.
 	Compare(ctx context.Context, table int, pairs []Pair) (Differences, error)
 	// Follow calls fn for the transactions after from, in commit order, for the tables with
 	// OwnerDatabase, including those that load on a miss. It returns when ctx ends or something

@@ -1,0 +1,211 @@
+package readers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
+)
+
+// loadPatience is how long a load waits for the first round, which gives its spaces their defaults before the first write.
+const loadPatience = 10 * time.Second
+
+// ownedTables keeps the tables that the grid owns and their spaces equal, from space.LevelTables on. It compares the
+// catalog with each table's columnsRecord, derives the space's rules from that, and runs a rereader where the database
+// computes something or a migration is under way. It is independent of the host's attempts, because the sink waits for it.
+//
+// A wait for the reader asks for a round. That is done when the catalog has been compared, and the rereaders have read
+// all rows that the sink had written by then.
+type ownedTables struct {
+	*run
+	wake      chan struct{} // capacity 1
+	refreshes chan refreshRequest
+	rounds    wake.Notifier // signals that one is done
+
+	// These belong to the goroutine of loop.
+	tables    []*ownedTable
+	rereading sync.WaitGroup
+}
+
+// refreshRequest asks the host to read columns of a table again.
+type refreshRequest struct {
+	table   string
+	columns []string
+	done    chan error
+}
+
+func newOwnedTables(r *run) *ownedTables {
+	return &ownedTables{run: r, wake: make(chan struct{}, 1), refreshes: make(chan refreshRequest)}
+}
+
+// askRound returns the number of a round that begins after the call.
+func (o *ownedTables) askRound() (round uint64) {
+	o.progress.update(func(s *overview.Reader) { s.RoundsAsked++; round = s.RoundsAsked })
+	wake.Signal(o.wake)
+	return round
+}
+
+// awaitRound asks for a round, and blocks until it is done or loadPatience has passed.
+func (o *ownedTables) awaitRound(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, loadPatience)
+	defer cancel()
+	for round := o.askRound(); ; {
+		done := o.rounds.Changed()
+		if o.progress.read().RoundsDone >= round {
+			return
+		}
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// refresh has all entries of a table take the values of some columns. It returns when that is recorded.
+func (o *ownedTables) refresh(ctx context.Context, table string, columns []string) error {
+	q := refreshRequest{table, columns, make(chan error, 1)}
+	select {
+	case o.refreshes <- q:
+		return <-q.done
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// loop runs until ctx ends.
+func (o *ownedTables) loop(ctx context.Context) {
+	defer o.rereading.Wait()
+	ticker := time.NewTicker(probeEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-o.wake:
+		case q := <-o.refreshes:
+			o.step(ctx)
+			q.done <- o.addRefresh(ctx, &q)
+		}
+		o.step(ctx)
+	}
+}
+
+// step brings all tables up to date as far as it can without waiting for their rereaders, and publishes the status.
+func (o *ownedTables) step(ctx context.Context) {
+	asked := o.progress.read().RoundsAsked
+	done, differences := asked, []string(nil)
+	db := o.db.Load()
+	switch {
+	case o.router.State().Level < space.LevelTables || o.reader.Sink == 0:
+	case o.pause.paused || o.reader.Removing:
+		if err := o.releaseSink(ctx); err != nil {
+			return
+		}
+	case db == nil:
+		return
+	default:
+		done, differences = o.stepTables(ctx, db, asked)
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	o.progress.update(func(s *overview.Reader) {
+		for _, text := range differences {
+			if len(s.Differences) == 0 {
+				o.log.Warn("entries differ from their rows", "what", text)
+			}
+		}
+		s.RoundsDone, s.Differences = max(s.RoundsDone, done), differences
+	})
+	o.rounds.Notify()
+}
+
+func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64) (done uint64, differences []string) {
+	from, ok := db.Source.(source.Rereader)
+	if !ok {
+		return asked, nil
+	}
+	if o.tables == nil {
+		o.tables = o.newTables(db, from)
+	}
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	versions, away := from.OwnedVersions(limited)
+	cancel()
+	done = asked
+	for _, t := range o.tables {
+		var version string
+		if away == nil {
+			version = versions[t.index]
+		}
+		report, err := t.step(ctx, version, asked)
+		_, lasting := errors.AsType[databaseError](err)
+		switch {
+		case lasting:
+			report.differences = append(report.differences, fmt.Sprintf("table %s: %v", db.tables[t.index].Name, err))
+		case err != nil:
+			o.log.Debug("a space does not follow its table yet", "table", db.tables[t.index].Name, "err", err)
+			report.round = 0
+		case away != nil && t.record == nil && t.hasRules():
+			report.differences = append(report.differences, fmt.Sprintf("the entries of table %s may lack what the database has computed: %v", db.tables[t.index].Name, away))
+		}
+		done, differences = min(done, report.round), append(differences, report.differences...)
+	}
+	return done, differences
+}
+
+func (o *ownedTables) newTables(db *database, from source.Rereader) (tables []*ownedTable) {
+	for i, t := range db.tables {
+		if t.Owner == source.OwnerGrid {
+			tables = append(tables, &ownedTable{ownedTables: o, database: db, from: from, index: i})
+		}
+	}
+	return tables
+}
+
+// releaseSink lets the sink write whatever the catalog says, because a host that is paused or removed does not read it.
+func (o *ownedTables) releaseSink(ctx context.Context) error {
+	spaces := o.router.State().Spaces
+	for i := range spaces {
+		if s := &spaces[i].Source; s.Number == o.reader.Number && s.Columns.Version() != 0 {
+			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: space.NewColumns(0, s.Columns.List())}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (o *ownedTables) addRefresh(ctx context.Context, q *refreshRequest) error {
+	at := slices.IndexFunc(o.tables, func(t *ownedTable) bool {
+		named := &t.database.tables[t.index]
+		return named.Name == q.table || named.Space == q.table
+	})
+	switch {
+	case o.pause.paused:
+		return pausedError(o.reader.Name)
+	case at < 0:
+		return fmt.Errorf("reader %s has no table %s with owner: grid", o.reader.Name, q.table)
+	case o.tables[at].record == nil:
+		return fmt.Errorf("the reader cannot read the columns of table %s (spacegrid reader status %s)", q.table, o.reader.Name)
+	}
+	t := o.tables[at]
+	next := t.record.clone()
+	for _, name := range q.columns {
+		if c := columnNamed(&next.Table, name); c == nil || !c.Mapped {
+			return fmt.Errorf("table %s has no column %s that the reader maps", q.table, name)
+		}
+		next.Reread = including(next.Reread, name)
+	}
+	t.policy = nil // entries that have been read already are read once more
+	return t.store(ctx, next)
+}

@@ -1,0 +1,211 @@
+package readers
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+const (
+	// maxWaitingKeys limits the keys that wait to be read again. Beyond it they are forgotten, and all entries are read.
+	maxWaitingKeys = 200_000
+	// maxDiffering limits the keys that are remembered because they cannot become equal to their rows. More are only counted.
+	maxDiffering = 1000
+	// blockedPause is how long a key waits after something was in its way.
+	blockedPause = 2 * time.Second
+)
+
+// obstacle is why an entry cannot get its row.
+type obstacle uint8
+
+const (
+	noObstacle    obstacle = iota
+	obstacleHeld           // the key has a dead letter
+	obstacleClaim          // a claim hides the entry
+	obstacleNoRow          // the table lacks the row
+	obstacleUnfit          // the row cannot be an entry
+	obstacles
+)
+
+// waitingKey is a key whose row has to be read again.
+type waitingKey struct {
+	partition space.PartitionID
+	// due is the change that the sink must have written first. All changes of clients after it are recorded: last is
+	// the latest one, created the latest that made the entry, and fields has the latest of each field.
+	due, last, created space.Seq
+	fields             map[string]space.Seq
+	// migrating says that a migration cannot end before the key has been read.
+	migrating bool
+	obstacle  obstacle
+	retryAt   time.Time
+	absent    bool // the last round has found no entry and no claim
+}
+
+// changedAfter reports whether a client has changed a field after a change.
+func (k *waitingKey) changedAfter(seq space.Seq, name string) bool {
+	return k.created > seq || k.fields[name] > seq
+}
+
+// waitingKeys follows the changes of one space, and knows which keys have to be read again. It is pure.
+type waitingKeys struct {
+	source *space.Source
+	policy *rereadPolicy
+	// at is how far each partition has been followed. The history is zero until the stream has begun.
+	at   []space.Position
+	keys map[string]*waitingKey
+	// epoch counts the times that keys may have been missed. A sweep over all entries makes up for those before it.
+	epoch uint64
+	// differing counts the keys without a fitting row, and uncounted those that were forgotten since the last sweep.
+	differing, uncounted int
+}
+
+// forget drops all keys.
+func (w *waitingKeys) forget() {
+	w.keys, w.epoch, w.differing, w.uncounted = map[string]*waitingKey{}, w.epoch+1, 0, 0
+}
+
+// note takes in a change of the space.
+func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
+	k := w.keys[string(c.Key)]
+	switch {
+	case c.Op == space.Removed:
+		w.drop(string(c.Key))
+		return
+	case c.Op != space.Written && c.Op != space.Updated && c.Op != space.Released, !w.source.WritesBack(c):
+		return
+	case k == nil && !w.policy.wants(c.Value):
+		return
+	case k == nil:
+		w.add(p, string(c.Key), c.Seq)
+		return
+	}
+	if k.last, k.retryAt = c.Seq, (time.Time{}); c.Before == nil {
+		k.created = c.Seq
+		return
+	}
+	if k.fields == nil {
+		k.fields = map[string]space.Seq{}
+	}
+	for _, pair := range [][2][]byte{{c.Value, c.Before}, {c.Before, c.Value}} {
+		for name, value := range msgp.EachField(pair[0]) {
+			if !bytes.Equal(value, field(pair[1], string(name))) {
+				k.fields[string(name)] = c.Seq
+			}
+		}
+	}
+}
+
+// add makes a key wait for a change, unless it waits already.
+func (w *waitingKeys) add(p space.PartitionID, key string, due space.Seq) *waitingKey {
+	k := w.keys[key]
+	if k == nil {
+		if len(w.keys) >= maxWaitingKeys {
+			w.forget()
+		}
+		k = &waitingKey{partition: p, due: due, last: due}
+		w.keys[key] = k
+	}
+	return k
+}
+
+// addSwept makes the key of an entry in a snapshot wait. Its changes since then have not been recorded,
+// so they count as changes of all fields.
+func (w *waitingKeys) addSwept(p space.PartitionID, e *space.Entry) {
+	known := w.keys[string(e.Key)] != nil
+	k := w.add(p, string(e.Key), e.Version)
+	if k.migrating, k.retryAt = w.policy.migrating(), (time.Time{}); !known {
+		k.created = w.at[p].Seq
+	}
+}
+
+func (w *waitingKeys) drop(key string) {
+	if k := w.keys[key]; k != nil {
+		w.obstruct(k, noObstacle)
+		delete(w.keys, key)
+	}
+}
+
+func (w *waitingKeys) obstruct(k *waitingKey, o obstacle) {
+	if k.obstacle >= obstacleNoRow {
+		w.differing--
+	}
+	if k.obstacle = o; o >= obstacleNoRow {
+		w.differing++
+	}
+}
+
+// written reports whether a watermark has reached the change that a key waits for.
+func (w *waitingKeys) written(k *waitingKey, marks map[space.PartitionID]space.Position) bool {
+	mark := marks[k.partition]
+	return !mark.History.IsZero() && mark.History == w.at[k.partition].History && mark.Seq >= k.due
+}
+
+// due returns the keys that can be read. With a zero time, that includes those that wait after an obstacle.
+func (w *waitingKeys) due(marks map[space.PartitionID]space.Position, now time.Time) (keys [][]byte) {
+	for key, k := range w.keys {
+		if w.written(k, marks) && (now.IsZero() || !now.Before(k.retryAt)) {
+			keys = append(keys, []byte(key))
+		}
+	}
+	return keys
+}
+
+// block records why a key cannot get its row for now.
+func (w *waitingKeys) block(key string, o obstacle, now time.Time) {
+	switch k := w.keys[key]; {
+	case k == nil:
+	case o == obstacleClaim && !k.migrating: // its release is a change
+		w.drop(key)
+	case o >= obstacleNoRow && k.obstacle < obstacleNoRow && w.differing >= maxDiffering:
+		w.drop(key)
+		w.uncounted++
+	default:
+		w.obstruct(k, o)
+		k.retryAt, k.migrating = now.Add(blockedPause), k.migrating && o < obstacleNoRow
+	}
+}
+
+// settle records that a key has got its row as of a watermark. It goes on waiting if it has later changes.
+func (w *waitingKeys) settle(key string, k *waitingKey, watermark space.Seq, complete bool) {
+	switch {
+	case w.keys[key] != k: // the entry has been removed meanwhile
+	case max(k.last, k.created) <= watermark && complete:
+		w.drop(key)
+	default:
+		w.obstruct(k, noObstacle)
+		k.due, k.migrating = max(k.last, k.created, k.due), k.migrating && !complete
+		maps.DeleteFunc(k.fields, func(_ string, seq space.Seq) bool { return seq <= watermark })
+	}
+}
+
+// census is a count of the waiting keys.
+type census struct {
+	// migrating counts the keys that a migration waits for, and moving those of them without an obstacle.
+	migrating, moving int
+	count             [obstacles]int
+	example           [obstacles]string // the least key
+}
+
+func (w *waitingKeys) census() (c census) {
+	for key, k := range w.keys {
+		if k.migrating {
+			if c.migrating++; k.obstacle == noObstacle {
+				c.moving++
+			}
+		}
+		if c.count[k.obstacle]++; c.count[k.obstacle] == 1 || key < c.example[k.obstacle] {
+			c.example[k.obstacle] = key
+		}
+	}
+	c.count[obstacleNoRow] += w.uncounted
+	return c
+}
+
+// begun reports whether the stream has a position in every partition.
+func (w *waitingKeys) begun() bool {
+	return !slices.ContainsFunc(w.at, func(at space.Position) bool { return at.History.IsZero() })
+}

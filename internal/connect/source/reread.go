@@ -1,0 +1,67 @@
+package source
+
+import (
+	"context"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Rereader is a Source that can tell what the database has made of the rows that the reader's sink wrote.
+type Rereader interface {
+	// OwnedVersions returns a text for each table with OwnerGrid that changes whenever its OwnedTable does, and ""
+	// for the others. It is polled, and takes one query.
+	OwnedVersions(ctx context.Context) ([]string, error)
+	// DescribeOwned reads a table with OwnerGrid from the catalog.
+	DescribeOwned(ctx context.Context, table int) (*OwnedTable, error)
+	// Widens reports whether a type of an OwnedColumn holds all values of another one, as the same type does.
+	Widens(wide, narrow string) bool
+	// Reread returns the rows of some keys, even those that the table's settings leave out, and how far the sink has
+	// come. Without keys it reads only the latter.
+	Reread(ctx context.Context, sink string, table int, id space.ID, keys [][]byte) (*Reread, error)
+}
+
+// Reread is the answer of Rereader.Reread.
+type Reread struct {
+	// Watermarks has the last change of each partition that Rows reflect, except for the keys in Held. Rows may
+	// reflect later ones too. A partition is absent while its rows cannot be relied on, as during a resync.
+	Watermarks map[space.PartitionID]space.Position
+	// Held has the keys with dead letters.
+	Held map[string]bool
+	// Letters says that the space has dead letters, of any key.
+	Letters bool
+	Rows map[string]Row
+}
+
+// OwnedTable is what the catalog says about a table with OwnerGrid. The grid stores it as JSON.
+type OwnedTable struct {
+	// Identity names the server and the table. While it stays the same, so does the Number of a column.
+	Identity string `json:"identity"`
+	// Version identifies the state of the columns, and is never 0. The sink writes only while the space's definition has it.
+	Version uint64 `json:"version"`
+	// Storage changes when the rows are rewritten.
+	Storage string `json:"storage"`
+	// Triggers says that writing a row may change any of its columns.
+	Triggers bool          `json:"triggers,omitempty"`
+	Columns  []OwnedColumn `json:"columns"`
+	// Missing names the columns that the settings list, and the table lacks.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// OwnedColumn is a column of an OwnedTable.
+type OwnedColumn struct {
+	Name   string `json:"name"`
+	Number int    `json:"number"`
+	Mapped bool   `json:"mapped,omitempty"`
+	Type   string `json:"type"`
+	// Version changes whenever the column is altered.
+	Version string `json:"version"`
+	// Labels has a digest of each label of the enums in its type, which changes when the label is renamed.
+	Labels []string `json:"labels,omitempty"`
+	// Default is the encoded value of a constant default, and Drawn says that there is another kind. Like the
+	// following fields, they are zero for a key column.
+	Default []byte `json:"default,omitempty"`
+	Drawn   bool   `json:"drawn,omitempty"`
+	// Generated says that it is computed from other columns, and Triggered that a trigger is known to set it.
+	Generated bool `json:"generated,omitempty"`
+	Triggered bool `json:"triggered,omitempty"`
+}
