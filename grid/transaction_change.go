@@ -45,7 +45,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	case !space.MatchesBoth(nil, op.Predicate, e.Kind, e.Value):
 		return Entry{}, ErrUnmet
 	}
-	if e.Value, err = space.Mutate(e.Kind, e.Value, op.Mutations); err != nil {
+	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(&op, err)
 	}
 	if err := def.CheckLimits(op.Key, e.Kind, e.Value); err != nil {
