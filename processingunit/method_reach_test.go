@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -221,4 +224,49 @@ func TestLeasesInOtherPartitions(t *testing.T) {
 		must(addOne.Call(ctx, g, cart{First: "near", Rest: []string{far}}))
 		wantCounts(t, g, map[string]int{"near": 2, far: 1})
 	})
+}
+
+// A retry after an unknown outcome gets the first response, whether the first attempt was a command of its group or a
+// transaction across groups, and although the retry's own run would take the other route.
+func TestARetryFindsEitherRoute(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		var spread atomic.Bool
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters := processingunit.Space[counter](u, "counters")
+			addOne.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				for i := 0; spread.Load() && i < 20; i++ {
+					r.Rest = append(r.Rest, fmt.Sprint("other", i))
+				}
+				return r.run(tx, counters)
+			})
+			return u
+		})
+		ctx := t.Context()
+		for sequence, firstSpreads := range []bool{false, true} {
+			key := fmt.Sprint("cart", sequence)
+			leader := c.Member(c.Leader(key))
+			p := space.PartitionOf([]byte(key), leader.Partitions())
+			group := engine.Router(leader).State().Table[p]
+			greetings := must(leader.Node().Hello(ctx, group))
+			hello := greetings[slices.IndexFunc(greetings, func(g cluster.Greeting) bool { return g.Partition == p })]
+			call := cluster.Invocation{
+				Partition: p, Unit: "carts", Handler: "add", Key: []byte(key), Body: must(grid.Marshal(cart{First: key})),
+				History: hello.History, Session: 7, Sequence: uint64(1 + sequence), Deadline: hello.Clock.Add(time.Minute),
+			}
+			for attempt := range 3 {
+				spread.Store(firstSpreads == (attempt == 0))
+				call.Repeat = attempt > 0
+				reply := must(space.DecodeReply(must(leader.Node().Invoke(ctx, group, call))))
+				var n int
+				if reply.Err() != nil || grid.Unmarshal(reply.Results[len(reply.Results)-1].Entries[0].Value, &n) != nil || n != 1 {
+					t.Errorf("attempt %d for %s: %d, %v", attempt, key, n, reply.Err())
+				}
+			}
+			call.Repeat = false // the first attempt arrives once more, late
+			spread.Store(false)
+			must(leader.Node().Invoke(ctx, group, call))
+			wantCounts(t, leader, map[string]int{key: 1})
+		}
+	}, groupstest.PerMember)
 }

@@ -57,8 +57,8 @@ func RunAtomicity(t *testing.T, o Options) {
 		w.runWorkload(load, h)
 	})
 	v := load.Judge(h)
-	t.Logf("seed %d: %v of the machine's time; %d requests done, %d refused, %d unknown", o.Seed,
-		time.Since(began).Round(time.Millisecond), v.OK, v.Failed, v.Indeterminate)
+	t.Logf("seed %d: %v of the machine's time; %d requests done, %d refused, %d unknown; %d runs on workers", o.Seed,
+		time.Since(began).Round(time.Millisecond), v.OK, v.Failed, v.Indeterminate, load.WorkerRuns())
 	if v.Word() != workload.Passed {
 		t.Errorf("seed %d: the verdict is %s:\n%s", o.Seed, v.Word(), strings.Join(v.Complaints, "\n"))
 	}

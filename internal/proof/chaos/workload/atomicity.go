@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -99,10 +100,13 @@ func requestKinds() []requestKind {
 // Now and then a client sends a burst from several concurrent callers, which fills the queues and
 // batches at hot keys. Where the place is a [CallerKiller], some bursts end with the client's death.
 //
+// From level 18, workers run some of the calls across partitions, and are killed or replaced meanwhile.
+//
 // Members need a Redis port and the handlers of [Host]. A history in which some kind of request
 // never succeeded is undecided at best.
 type Atomicity struct {
-	level space.Level // of the grid, when it was prepared
+	level     space.Level  // of the grid, when it was prepared
+	onWorkers atomic.Int64 // runs of a handler
 
 	mu       sync.Mutex
 	deck     []*requestKind // the kinds that are sent next; nil stands for a burst
@@ -138,6 +142,9 @@ func (a *Atomicity) Run(ctx context.Context, p Place, h *History, o Options) err
 		if k.hot {
 			hot = append(hot, &k)
 		}
+	}
+	if a.level >= space.LevelMethods {
+		defer a.startWorkers(ctx, p)()
 	}
 	return newCrew(p, h, o).run(ctx, func(ctx context.Context, c *client) {
 		if k := a.deal(c.rand, deck); k != nil {

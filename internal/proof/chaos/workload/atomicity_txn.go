@@ -11,10 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -30,6 +32,8 @@ const (
 	// handlerPause follows the first read of a guarded handler, so that others commit between its
 	// reads. Transact needs none: each of its reads is a round trip.
 	handlerPause = 40 * time.Millisecond
+	// handlerWork makes a run long enough to be passed to a worker.
+	handlerWork = 200 * time.Microsecond
 	// guardModulus makes a guarded transaction refuse unless the lengths of the lists that it read
 	// add up to a multiple of it. The decision depends on the state, so a retry may decide otherwise
 	// than the attempt that took effect.
@@ -43,7 +47,8 @@ var errGuard = errors.New("workload: the guard refuses")
 
 // Host adds the handlers that [Atomicity] calls to a member. Every member needs them.
 func Host(g *grid.Grid) error {
-	return errors.Join(g.Handle(Unit, listHandlerName, listHandler{}), g.Handle(Unit, acrossHandlerName, listHandler{across: true}))
+	across := listHandler{across: true, workers: dispatch.NewMethods(Unit)}
+	return errors.Join(g.Handle(Unit, listHandlerName, listHandler{}), g.Handle(Unit, acrossHandlerName, across))
 }
 
 // listProgram is the body of a transaction, for Transact and for the handlers. Its methods that send
@@ -153,15 +158,29 @@ func (p listProgram) transact(ctx context.Context, g *grid.Grid, op *Op) error {
 }
 
 // listHandler runs a listProgram. Its response, or the message of its refusal, has the answers.
-type listHandler struct{ across bool }
+type listHandler struct {
+	across  bool
+	workers *dispatch.Methods // nil unless workers may run it
+	runs    *atomic.Int64     // counts the runs on a worker
+}
 
 // Bounds implements hosting.Bounded.
 func (h listHandler) Bounds() hosting.Bounds {
-	return hosting.Bounds{Remember: hosting.DefaultRemember, Across: h.across}
+	b := hosting.Bounds{Remember: hosting.DefaultRemember, Across: h.across, Workers: h.workers}
+	if h.workers != nil {
+		b.Timeout = time.Hour // a frozen process must not turn into a refusal that the history cannot judge
+	}
+	return b
 }
 
 // Serve implements grid.Handler.
-func (listHandler) Serve(ctx context.Context, tx *grid.Txn, request []byte) ([]byte, error) {
+func (h listHandler) Serve(ctx context.Context, tx *grid.Txn, request []byte) ([]byte, error) {
+	if h.runs != nil {
+		h.runs.Add(1)
+	}
+	if h.workers != nil {
+		defer pause(ctx, handlerWork)
+	}
 	var p listProgram
 	if err := json.Unmarshal(request, &p); err != nil {
 		return nil, fmt.Errorf("workload: decode the request: %w", err)
