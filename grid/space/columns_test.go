@@ -20,8 +20,14 @@ func newTableSpace(t *testing.T, level space.Level, columns ...space.Column) *pr
 	}
 	l.apply(space.DefineCommand(&state))
 	l.apply(space.DefineCommand(&l.def))
-	l.do(space.Op{Code: space.OpPutRow, Space: state.ID, Kind: space.KindFields, Key: []byte("{0}7"), Value: l.json(`{"loaded":[1]}`)})
+	l.send(space.Op{Code: space.OpPutRow, Space: state.ID, Kind: space.KindFields, Key: []byte("{0}7"), Value: l.json(`{"loaded":[1]}`)})
 	return l
+}
+
+// send applies an operation as it is, and returns the code of the reply.
+func (l *priceList) send(o space.Op) space.Code {
+	l.Helper()
+	return l.apply(space.Command{Ops: []space.Op{o}}).Code
 }
 
 func (l *priceList) wantValue(key, want string) space.Entry {
@@ -57,7 +63,7 @@ func TestMutationsFollowColumns(t *testing.T) {
 		var before []byte
 		if c.before != "" {
 			before = l.json(c.before)
-			l.do(l.row("k", c.before))
+			l.send(l.row("k", c.before))
 		}
 		reply := l.apply(space.Command{Ops: []space.Op{{Code: space.OpChange, Space: 1, Kind: space.KindFields, Key: []byte("k"), Flags: space.FlagCreate, Mutations: ms}}})
 		value, err := l.def.Mutate([]byte("k"), space.KindFields, before, ms)
@@ -73,22 +79,22 @@ func TestMutationsFollowColumns(t *testing.T) {
 // A patch sets the fields that still have their values, is not written behind, and spares a later entry of its key.
 func TestPatches(t *testing.T) {
 	l := newTableSpace(t, space.LevelTables)
-	l.do(l.row("k", `{"a":1,"b":1,"c":1}`))
+	l.send(l.row("k", `{"a":1,"b":1,"c":1}`))
 	e := l.wantValue("k", `{"a":1,"b":1,"c":1}`)
 	one, two := l.json("1"), l.json("2")
 	patch := l.def.PatchOp(&e, []space.FieldPatch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
-	l.do(l.row("k", `{"a":1,"b":5,"c":1}`))
+	l.send(l.row("k", `{"a":1,"b":5,"c":1}`))
 	reply := l.apply(space.Command{Ops: []space.Op{patch}})
 	l.wantValue("k", `{"a":2,"b":5,"d":2}`)
 	changes, err := l.p.Changelog().Read(nil, reply.Seq-1, 1<<20)
 	if err != nil || reply.Results[0].Count != 1 || l.def.Source.WritesBack(&changes[0]) {
 		t.Errorf("%+v, %+v, %v", reply, changes, err)
 	}
-	l.do(space.Op{Code: space.OpTake, Space: 1, Key: []byte("k")})
-	l.do(patch)
+	l.send(space.Op{Code: space.OpTake, Space: 1, Key: []byte("k")})
+	l.send(patch)
 	l.wantValue("k", "")
-	l.do(l.row("k", `{"a":1}`))
-	l.do(patch)
+	l.send(l.row("k", `{"a":1}`))
+	l.send(patch)
 	l.wantValue("k", `{"a":1}`)
 }
 
@@ -100,17 +106,17 @@ func TestColumnsNeedTheirLevel(t *testing.T) {
 	if err != nil || def.Source.Columns.Version() != 1 || !reflect.DeepEqual(def.Source.Columns.List(), columns) {
 		t.Errorf("%+v, %v", def.Source.Columns.List(), err)
 	}
-	if code := l.do(def.CheckColumnsOp([]byte("k"))); code != space.OK {
+	if code := l.send(def.CheckColumnsOp([]byte("k"))); code != space.OK {
 		t.Errorf("the check of the same columns: %v", code)
 	}
-	if def.Source.Columns = space.NewColumns(2, columns); l.do(def.CheckColumnsOp([]byte("k"))) == space.OK {
+	if def.Source.Columns = space.NewColumns(2, columns); l.send(def.CheckColumnsOp([]byte("k"))) == space.OK {
 		t.Error("the check of other columns has passed")
 	}
 
 	earlier := newTableSpace(t, space.LevelTables-1)
-	earlier.do(earlier.row("k", `{"a":1}`))
+	earlier.send(earlier.row("k", `{"a":1}`))
 	e := earlier.wantValue("k", `{"a":1}`)
-	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.do(def.PatchOp(&e, []space.FieldPatch{{Field: "d", New: []byte{1}}})) == space.OK {
+	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.send(def.PatchOp(&e, []space.FieldPatch{{Field: "d", New: []byte{1}}})) == space.OK {
 		t.Error("an earlier level has taken columns or a patch")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -17,6 +18,32 @@ const countingTable = `CREATE TABLE t (id int PRIMARY KEY, n int, name text, wri
 	CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS $$
 	BEGIN IF NEW.n < 0 THEN RETURN NULL; END IF; NEW.writes = coalesce(OLD.writes, 0) + 1; NEW.name = lower(NEW.name); RETURN NEW; END $$;
 	CREATE TRIGGER touch BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION touch();`
+
+// A cold start forgets which keys wait, and a migration that is under way. Their entries still get their rows.
+func TestRowsComeBackAfterAColdStart(t *testing.T) {
+	t.Parallel()
+	config := grid.Config{Dir: t.TempDir()}
+	configureOwned(&config)
+	g, err := grid.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const rows = 5000 // more than one round of a sweep
+	o := newOwned(t, g, &ownedCase{name: "cold", schema: countingTable + fmt.Sprintf("ALTER TABLE t ADD qty int; INSERT INTO t (id, n, qty) SELECT generate_series(1, %d), 1, 10", rows)})
+	t.Cleanup(func() { o.must(o.g.Close()) })
+	o.pause(true)
+	o.must(o.change("1", grid.Add("qty", -3), grid.Set("name", "Ada")))
+	o.write("0", `{"id":0,"n":4}`)
+	o.must(g.Close())
+	o.sql("ALTER TABLE t RENAME qty TO stock")
+	o.g, err = grid.Open(t.Context(), config)
+	o.must(err)
+	o.pause(false)
+	o.settle()
+	o.wantEntry("0", `{"id":0,"n":4,"twice":8,"writes":1,"name":null}`)
+	o.wantEntry("1", `{"id":1,"n":1,"name":"ada","stock":7,"twice":2,"writes":2}`)
+	o.wantEntry(strconv.Itoa(rows), fmt.Sprintf(`{"id":%d,"n":1,"name":null,"stock":10,"twice":2,"writes":1}`, rows))
+}
 
 func computedCases() []ownedCase {
 	return []ownedCase{

@@ -33,6 +33,7 @@ type ownedTables struct {
 	// These belong to the goroutine of loop.
 	tables    []*ownedTable
 	rereading sync.WaitGroup
+	away      bool // the last look at the catalog has failed
 }
 
 // refreshRequest asks the host to read columns of a table again.
@@ -141,7 +142,10 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	versions, away := from.OwnedVersions(limited)
 	cancel()
-	done = asked
+	if done = asked; away != nil && !o.away {
+		done = 0 // one broken connection does not end a wait
+	}
+	o.away = away != nil
 	for _, t := range o.tables {
 		var version string
 		if away == nil {
