@@ -53,11 +53,11 @@ func TestMutationsFollowColumns(t *testing.T) {
 		code   space.Code
 	}{
 		{"", space.Mutation{Code: space.MutAdd, Field: "credits", Arg: one}, `{"credits":101}`, space.OK},
-		{"", space.Mutation{Code: space.MutSet, Field: "ticket", Arg: one}, `{"credits":100,"ticket":1}`, space.OK},
+		{"", space.Mutation{Code: space.MutSet, Field: "ticket", Arg: one}, `{"ticket":1,"credits":100}`, space.OK},
 		{"", space.Mutation{Code: space.MutAdd, Field: "ticket", Arg: one}, "", space.CodeInvalid},
 		{`{"credits":5}`, space.Mutation{Code: space.MutUnset, Field: "credits"}, `{"credits":5}`, space.OK},
 		{`{"credits":5}`, space.Mutation{Code: space.MutHighest, Field: "ticket", Arg: one}, "", space.CodeLoading},
-		{`{"credits":5,"ticket":null}`, space.Mutation{Code: space.MutAdd, Field: "ticket", Arg: one}, `{"credits":5,"ticket":1}`, space.OK},
+		{`{"credits":5,"ticket":null}`, space.Mutation{Code: space.MutAdd, Field: "ticket", Arg: one}, `{"ticket":1,"credits":5}`, space.OK},
 	} {
 		l, ms := newTableSpace(t, space.LevelTables, columns...), []space.Mutation{c.m}
 		var before []byte
