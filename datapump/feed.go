@@ -56,6 +56,8 @@ type feed struct {
 	owned    uint64  // how many changes of the last section count for the rate
 	resync   *resync // nil if none is under way
 	owed     owed
+	// resyncsAlone says that stepBulk has passed over the resync that is due.
+	resyncsAlone bool
 }
 
 // cursor is where a partition stands and what comes next: the decisions of the

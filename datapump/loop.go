@@ -147,6 +147,7 @@ func (p *Pump) end() {
 // The sink is called for one thing at a time. While it writes a batch that was full, the
 // next one is made of the changes of others.
 func (p *Pump) round(ctx context.Context, feeds []*feed) {
+	p.stepBulk(ctx, feeds)
 	limit := p.limit(len(feeds))
 	p.next.clear()
 	var left []*feed
@@ -283,9 +284,14 @@ func (p *Pump) fence(ctx context.Context, f *feed) bool {
 	d := f.src.Describe()
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.CallTimeout)
 	defer cancel()
-	standing, err := p.cfg.Sink.Fence(ctx, Fence{Partition: f.id, History: d.History, Origin: d.Origin, Epoch: d.Epoch})
+	standing, err := p.cfg.Sink.Fence(ctx, d.fence(f.id))
+	return p.takeFence(ctx, f, &d, standing, err)
+}
+
+// takeFence acts on the sink's answer to a fence, and reports what fence does.
+func (p *Pump) takeFence(ctx context.Context, f *feed, d *Description, standing Standing, err error) bool {
 	if err == nil {
-		err = p.skipToBase(ctx, f, &d, &standing)
+		err = p.skipToBase(ctx, f, d, &standing)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -2,6 +2,8 @@ package assembly
 
 import (
 	"context"
+	"errors"
+	"maps"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -19,10 +21,17 @@ var _ bulkSink = (*openSink)(nil)
 // FenceMany forwards to the sink. One that is no bulkSink leaves all partitions to Fence.
 func (o *openSink) FenceMany(ctx context.Context, fences []datapump.Fence) (map[space.PartitionID]datapump.Standing, map[space.PartitionID]error, error) {
 	s, err := o.writable(ctx)
-	if bulk, ok := s.(bulkSink); ok && err == nil {
-		return bulk.FenceMany(ctx, fences)
+	bulk, ok := s.(bulkSink)
+	if !ok || err != nil {
+		return nil, nil, err
 	}
-	return nil, nil, err
+	standings, refused, err := bulk.FenceMany(ctx, fences)
+	// Only Fence decides whether a sink that stands in another history has missed changes.
+	maps.DeleteFunc(refused, func(_ space.PartitionID, err error) bool {
+		foreign, ok := errors.AsType[*datapump.ForeignError](err)
+		return ok && !foreign.Stored.History.IsZero()
+	})
+	return standings, refused, err
 }
 
 // ResyncEmpty forwards to the sink. One that is no bulkSink leaves all partitions to BeginResync.

@@ -33,6 +33,7 @@ func SetLocal() string {
 // Querier is a connection, a pool or a transaction.
 type Querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+	SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults
 }
 
 // Table is what the catalog says about a table or a view.
@@ -96,7 +97,7 @@ SELECT attname::text, atttypid, atttypmod, attnotnull,
 	attgenerated = '' AND (atthasdef OR attidentity <> '' OR t.typdefaultbin IS NOT NULL), attgenerated <> '', attidentity = 'a',
 	has_column_privilege(attrelid, attnum, 'SELECT'), has_column_privilege(attrelid, attnum, 'INSERT'),
 	has_column_privilege(attrelid, attnum, 'UPDATE')
-FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
+FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
 
 	indexesQuery = `
 SELECT c.relname::text,
@@ -104,14 +105,31 @@ SELECT c.relname::text,
 		JOIN pg_attribute ON attrelid = indrelid AND attnum = num WHERE at <= indnkeyatts ORDER BY at),
 	indisprimary, indisunique, indisreplident, amname = 'btree'
 FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am am ON am.oid = c.relam
-WHERE indrelid = $1 AND indisvalid AND indexprs IS NULL AND indpred IS NULL AND amname IN ('btree', 'hash')
+WHERE indrelid = to_regclass($1) AND indisvalid AND indexprs IS NULL AND indpred IS NULL AND amname IN ('btree', 'hash')
 ORDER BY NOT indisprimary, 1`
 
-	typeQuery = `
-SELECT format_type(t.oid, $2), format_type(t.oid, -1), t.typname::text, t.typnamespace = 'pg_catalog'::regnamespace, t.typtype,
-	t.typbasetype, t.typtypmod, CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typdelim
-FROM pg_type t WHERE t.oid = $1`
+	// typeSelect describes the types with modifiers in a relation x.
+	typeSelect = `
+SELECT x.oid, x.modifier, format_type(t.oid, x.modifier), format_type(t.oid, -1), t.typname::text, t.typnamespace = 'pg_catalog'::regnamespace,
+	t.typtype, t.typbasetype, t.typtypmod, CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typdelim
+FROM x JOIN pg_type t ON t.oid = x.oid`
+
+	typeQuery        = `WITH x(oid, modifier) AS (SELECT $1::oid, $2::integer)` + typeSelect
+	columnTypesQuery = `WITH x(oid, modifier) AS (SELECT DISTINCT atttypid, atttypmod FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0)` + typeSelect
 )
+
+// typeRow is a row of typeSelect.
+type typeRow struct {
+	OID                uint32
+	Modifier           int32
+	Name, Cast, Simple string
+	Builtin            bool
+	Class              byte
+	Base               uint32
+	BaseModifier       int32
+	Element            uint32
+	Delimiter          byte
+}
 
 // Describe reads a table or a view from the catalog. [ParseName] says how the name is read. Columns
 // of a type without a mapping are described too; [NewCodec] refuses them.
@@ -130,30 +148,41 @@ func Describe(ctx context.Context, db Querier, name string) (*Table, error) {
 	return t, nil
 }
 
+// describe takes one round trip, and further ones for the types behind domains and arrays.
 func describe(ctx context.Context, db Querier, quoted string) (*Table, error) {
-	t := &Table{}
-	if err := queryRow(ctx, db, tableQuery, []any{quoted}, &t.OID, &t.Schema, &t.Name, &t.Kind, &t.ReplicaIdentity, &t.Rows, &t.Bytes); err != nil {
-		return nil, err
-	}
-	rows, err := db.Query(ctx, columnsQuery, t.OID)
-	if err != nil {
-		return nil, err
-	}
-	t.Columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Column, error) {
-		c := Column{Type: &Type{}}
-		err := row.Scan(&c.Name, &c.Type.OID, &c.Type.Modifier, &c.NotNull, &c.Default, &c.Generated, &c.AlwaysIdentity, &c.CanSelect, &c.CanInsert, &c.CanUpdate)
-		return c, err
+	t, b := &Table{}, &pgx.Batch{}
+	var types []typeRow
+	exists := true
+	b.Queue(tableQuery, quoted).QueryRow(func(row pgx.Row) error {
+		err := row.Scan(&t.OID, &t.Schema, &t.Name, &t.Kind, &t.ReplicaIdentity, &t.Rows, &t.Bytes)
+		if exists = !errors.Is(err, pgx.ErrNoRows); exists {
+			return err
+		}
+		return nil // an error would make the driver drop its prepared statements
 	})
-	if err != nil {
+	b.Queue(columnsQuery, quoted).Query(func(rows pgx.Rows) (err error) {
+		t.Columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Column, error) {
+			c := Column{Type: &Type{}}
+			err := row.Scan(&c.Name, &c.Type.OID, &c.Type.Modifier, &c.NotNull, &c.Default, &c.Generated, &c.AlwaysIdentity, &c.CanSelect, &c.CanInsert, &c.CanUpdate)
+			return c, err
+		})
+		return err
+	})
+	b.Queue(indexesQuery, quoted).Query(func(rows pgx.Rows) (err error) {
+		t.Indexes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Index])
+		return err
+	})
+	b.Queue(columnTypesQuery, quoted).Query(func(rows pgx.Rows) (err error) {
+		types, err = pgx.CollectRows(rows, pgx.RowToStructByPos[typeRow])
+		return err
+	})
+	if err := db.SendBatch(ctx, b).Close(); err != nil {
 		return nil, err
 	}
-	if rows, err = db.Query(ctx, indexesQuery, t.OID); err != nil {
-		return nil, err
+	if !exists {
+		return nil, pgx.ErrNoRows
 	}
-	if t.Indexes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Index]); err != nil {
-		return nil, err
-	}
-	err = t.resolveTypes(ctx, db)
+	err := t.resolveTypes(ctx, db, types)
 	return t, err
 }
 
@@ -171,18 +200,19 @@ func DescribeQuery(ctx context.Context, conn *pgx.Conn, query string) (*Table, e
 		}
 		t.Columns = append(t.Columns, Column{Name: f.Name, Type: &Type{OID: f.DataTypeOID, Modifier: f.TypeModifier}, CanSelect: true})
 	}
-	err = t.resolveTypes(ctx, conn)
+	err = t.resolveTypes(ctx, conn, nil)
 	return t, err
 }
 
-// resolveTypes completes the types of the columns, of which only OID and Modifier are set.
-func (t *Table) resolveTypes(ctx context.Context, db Querier) error {
+// resolveTypes completes the types of the columns, of which only OID and Modifier are set. It asks for those
+// that are not in read.
+func (t *Table) resolveTypes(ctx context.Context, db Querier, read []typeRow) error {
 	known := map[[2]int64]*Type{}
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		id := [2]int64{int64(c.Type.OID), int64(c.Type.Modifier)}
 		if known[id] == nil {
-			resolved, err := resolveType(ctx, db, c.Type.OID, c.Type.Modifier)
+			resolved, err := resolveType(ctx, db, read, c.Type.OID, c.Type.Modifier)
 			if err != nil {
 				return fmt.Errorf("type of column %s: %w", c.Name, err)
 			}
@@ -193,28 +223,22 @@ func (t *Table) resolveTypes(ctx context.Context, db Querier) error {
 	return nil
 }
 
-func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*Type, error) {
-	var (
-		t             = &Type{OID: oid, Modifier: modifier}
-		name          string
-		builtin       bool
-		class         byte
-		base, element uint32
-		baseModifier  int32
-	)
-	err := queryRow(ctx, db, typeQuery, []any{oid, modifier}, &t.Name, &t.Cast, &name, &builtin, &class, &base, &baseModifier, &element, &t.delimiter)
+func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, modifier int32) (*Type, error) {
+	r, err := findType(ctx, db, read, oid, modifier)
+	t := &Type{OID: oid, Modifier: modifier, Name: r.Name, Cast: r.Cast, delimiter: r.Delimiter}
+	name, builtin, class, base, baseModifier, element := r.Simple, r.Builtin, r.Class, r.Base, r.BaseModifier, r.Element
 	switch {
 	case err != nil:
 		return nil, err
 	case class == 'd':
-		b, err := resolveType(ctx, db, base, baseModifier)
+		b, err := resolveType(ctx, db, read, base, baseModifier)
 		if err != nil {
 			return nil, err
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
 		t.limit = b.limit
 	case element != 0:
-		if t.element, err = resolveType(ctx, db, element, modifier); err != nil {
+		if t.element, err = resolveType(ctx, db, read, element, modifier); err != nil {
 			return nil, err
 		}
 		if t.element.Supported() {
@@ -236,13 +260,15 @@ func resolveType(ctx context.Context, db Querier, oid uint32, modifier int32) (*
 	return t, nil
 }
 
-func queryRow(ctx context.Context, db Querier, sql string, args []any, into ...any) error {
-	rows, err := db.Query(ctx, sql, args...)
-	if err != nil {
-		return err
+func findType(ctx context.Context, db Querier, read []typeRow, oid uint32, modifier int32) (typeRow, error) {
+	if at := slices.IndexFunc(read, func(r typeRow) bool { return r.OID == oid && r.Modifier == modifier }); at >= 0 {
+		return read[at], nil
 	}
-	_, err = pgx.CollectOneRow(rows, func(row pgx.CollectableRow) (struct{}, error) { return struct{}{}, row.Scan(into...) })
-	return err
+	rows, err := db.Query(ctx, typeQuery, oid, modifier)
+	if err != nil {
+		return typeRow{}, err
+	}
+	return pgx.CollectOneRow(rows, pgx.RowToStructByPos[typeRow])
 }
 
 // SQL returns the table's name with its schema, quoted for a statement.
