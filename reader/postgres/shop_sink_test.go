@@ -193,6 +193,17 @@ func TestWritesThatAPolicySkips(t *testing.T) {
 	})
 }
 
+// An insert that a trigger skips is not taken for one with a misspelled key.
+func TestSkippedInsertWithADateKey(t *testing.T) {
+	s := newShop(t, `CREATE TABLE t (day date PRIMARY KEY);
+		CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
+		CREATE TRIGGER skip BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION skip()`)
+	s.read("{table: t, owner: grid}")
+	s.commit("t 2024-01-01 {}")
+	s.wantWarnings("skipped the insert")
+	s.wantRejected(0, "")
+}
+
 // A write that a trigger skips commits, as in SQL, with a warning.
 func TestWritesThatATriggerSkips(t *testing.T) {
 	inBothModes(t, func(t *testing.T, ordered bool) {
@@ -230,7 +241,7 @@ func TestCascadeToARowOfTheSameTransaction(t *testing.T) {
 			s.read("{table: customers, owner: grid}, {table: orders, owner: grid}")
 			s.commit(`orders 1 {"id":1,"customer":2}`, "customers 1", "customers 1 {}", `orders 1 {"id":1,"customer":1}`)
 			rejected := s.wantRejected(1, "cascades to this row")
-			s.wantRows("SELECT * FROM orders JOIN lines ON of = id", "(1,1,1)")
+			s.wantRows("SELECT id, customer FROM orders JOIN lines ON of = id", "(1,1)")
 			s.must(s.g.ReplayDeadLetter(s.bounded(), "shop", rejected[0]))
 			s.wantRows("TABLE orders", "(1,1) (2,2)")
 			s.wantWarnings()

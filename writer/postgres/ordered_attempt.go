@@ -241,9 +241,9 @@ func (o *orderedSession) runTogether(steps []step) error {
 		s := &steps[i]
 		x := statement{step: s, verb: verbDelete, rows: []*rowValues{s.layout.encodeKey(s)}}
 		if s.kind == stepCreate {
-			row, why := s.layout.encode(s, true)
-			if why != nil {
-				return why
+			row, err := o.encodeMigrated(s, true)
+			if err != nil {
+				return err
 			}
 			x.verb, x.rows[0] = verbInsert, row
 		}

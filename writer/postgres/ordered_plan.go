@@ -176,7 +176,7 @@ func (p *plan) addDelete(s *step) {
 	}
 	if inserted := p.inserted[l]; len(inserted) > 0 { // a row that is gone could not be checked
 		delete(p.inserted, l)
-		p.barrier(statement{call: func() error { return p.o.checkSpelling(inserted) }})
+		p.barrier(statement{call: func() error { return p.checkSpelling(inserted) }})
 	}
 	if l.existing.spelling == spellingExact || was.asSpelled() {
 		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
@@ -297,20 +297,21 @@ func (p *plan) send() error {
 	if err := p.o.writeItems(p.unobserved); err != nil {
 		return err
 	}
-	if err := p.o.checkSpelling(slices.Concat(slices.Collect(maps.Values(p.inserted))...)); err != nil {
+	if err := p.checkSpelling(slices.Concat(slices.Collect(maps.Values(p.inserted))...)); err != nil {
 		return err
 	}
 	return p.checkUnwritten()
 }
 
-// checkSpelling refuses inserts whose rows have got another key, as 1.5 becomes 1.50.
-func (o *orderedSession) checkSpelling(inserts []*step) error {
-	found, err := o.probe(inserts, false)
+// checkSpelling refuses inserts whose rows have got another key, as 1.5 becomes 1.50. Those that were skipped are left to
+// checkUnwritten.
+func (p *plan) checkSpelling(inserts []*step) error {
+	found, err := p.o.probe(inserts, false)
 	if err != nil {
 		return err
 	}
 	for _, s := range inserts {
-		if !found[s.row()].asSpelled() {
+		if !found[s.row()].asSpelled() && !slices.Contains(p.unwritten, s) {
 			return &stepError{s, 1, &fault{s.layout.keyColumn().name, "the key is not spelled as PostgreSQL prints it"}}
 		}
 	}

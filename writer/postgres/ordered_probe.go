@@ -88,9 +88,9 @@ func (l *layout) probeQuery(rows []*rowValues, where string, versions bool) quer
 
 // differs reports whether the row of a step has other values than the step writes, in the columns that compared selects.
 func (o *orderedSession) differs(s *step, compared func(*layoutColumn) bool) (bool, error) {
-	row, why := s.layout.encode(s, false)
-	if why != nil {
-		return false, why
+	row, err := o.encodeMigrated(s, false)
+	if err != nil {
+		return false, err
 	}
 	for i := range row.mask {
 		if !s.layout.isKey(i) && !compared(&s.layout.columns[i]) {
