@@ -354,6 +354,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 		}
 		p.prep.results[i].Entries = p.prep.list(e.entry)
 	}
+	e.inserted = e.inserted || o.Mode == ModeInsert
 	if o.Flags&FlagKeepLease == 0 || !e.exists {
 		e.entry.Deadline = deadline
 	}
@@ -686,6 +687,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 	}
 	if source := &x.space.def.Source; source.Number != 0 && !x.byReader {
 		ch.Extra = source.appendWriteBack(nil)
+		if x.inserted && x.exists && !x.existed && p.Level() >= LevelTables {
+			ch.Extra = order.AppendInsert(ch.Extra)
+		}
 	}
 	if x.label != nil {
 		ch.Extra = x.label.appendField(ch.Extra)

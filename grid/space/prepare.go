@@ -79,6 +79,7 @@ type effect struct {
 	ends     Seq    // the claim that the command ends, or 0
 	edit     int    // position in held of what becomes of its claim, from 1; 0 is none
 	released bool   // the command shows the entry again
+	inserted bool   // a write required the key to be absent
 	byReader bool   // the change comes from the database
 	claimed  Time   // the end of the claim that the command makes, or 0
 	delayed  bool   // that claim is a delay, and has no holder

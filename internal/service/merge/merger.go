@@ -250,6 +250,9 @@ func (m *Merger) release(c *commit, b *batch) {
 		mark.Place.Txn = 0
 		start := len(b.marks)
 		b.marks = mark.AppendField(b.marks)
+		if order.IsInsert(x.change.Extra) {
+			b.marks = order.AppendInsert(b.marks)
+		}
 		change := x.change
 		change.More, change.Extra = 0, slices.Clip(b.marks[start:])
 		b.changes[x.partition] = append(b.changes[x.partition], change)
