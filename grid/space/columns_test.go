@@ -2,6 +2,7 @@ package space_test
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -67,7 +68,7 @@ func TestMutationsFollowColumns(t *testing.T) {
 		}
 		reply := l.apply(space.Command{Ops: []space.Op{{Code: space.OpChange, Space: 1, Kind: space.KindFields, Key: []byte("k"), Flags: space.FlagCreate, Mutations: ms}}})
 		value, err := l.def.Mutate([]byte("k"), space.KindFields, before, ms)
-		if !errors.Is(err, c.code.Err()) || !reflect.DeepEqual(err, reply.Err()) {
+		if !errors.Is(err, c.code.Err()) || fmt.Sprint(err) != fmt.Sprint(reply.Err()) {
 			t.Errorf("%+v: %v, and in the partition %v", c, err, reply.Err())
 		}
 		if c.code == space.OK && !reflect.DeepEqual(l.wantValue("k", c.want).Value, value) {

@@ -29,7 +29,7 @@ type Reread struct {
 	Held map[string]bool
 	// Letters says that the space has dead letters, of any key.
 	Letters bool
-	Rows map[string]Row
+	Rows    map[string]Row
 }
 
 // OwnedTable is what the catalog says about a table with OwnerGrid. The grid stores it as JSON.
