@@ -1,4 +1,4 @@
-package readers_test
+package integration_test
 
 import (
 	"errors"
