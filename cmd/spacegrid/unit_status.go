@@ -107,6 +107,9 @@ func (a *app) showUnit(r *unitReport) error {
 		if l.Need != nil {
 			line("instances", "%d running, %d needed (%s)", l.Instances, l.Need.Need, l.Reason)
 		}
+		if l.MethodLimit != "" {
+			line("methods", "%s: %s", l.MethodLimit, l.MethodAdvice)
+		}
 	}
 	s := cmp.Or(r.Provisioner, &autoscale.Status{})
 	switch {

@@ -28,8 +28,8 @@ const (
 	ReasonCopies  Reason = "copies"  // of members only
 )
 
-// Load is the load of a unit, summed over its instances. Calls are those of services and of the
-// unit's HTTP routes. Rates and numbers of calls are means over the last three seconds.
+// Load is the load of a unit, summed over its instances. Calls are those of services and of the unit's HTTP routes, and
+// the runs of methods that a worker could take. Rates and numbers of calls are means over the last three seconds.
 type Load struct {
 	Running   float64 `json:"running"`
 	Waiting   float64 `json:"waiting"`
@@ -40,6 +40,10 @@ type Load struct {
 	Jobs      int     `json:"jobs"`      // due or claimed
 	Instances int     `json:"instances"` // workers and members
 	OnMembers int     `json:"on_members"`
+	// MethodLimit names why more workers would not carry more calls of methods, and MethodAdvice says what to do.
+	// Both are empty without such a limit. No decision depends on them.
+	MethodLimit  string `json:"method_limit,omitempty"`
+	MethodAdvice string `json:"method_advice,omitempty"`
 }
 
 // Concurrency returns the calls that would be in flight if none were rejected (Little's law).

@@ -51,6 +51,7 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 		Load: autoscale.Load{
 			Running: l.Running, Waiting: l.Waiting, Rejected: l.Rejected, Completed: l.Completed + l.JobRate,
 			Duration: l.Duration().Seconds(), CPU: l.CPU, Jobs: l.Jobs,
+			MethodLimit: string(l.MethodLimit), MethodAdvice: methodAdvice(l.MethodLimit),
 		},
 		Members:   autoscale.MemberLoad{Count: len(loads.Members) + len(loads.Missing), Copies: engine.Router(g).State().Copies},
 		Instances: append([]dispatch.Instance{}, l.Instances...), Functions: l.Functions, Missing: loads.Missing,
@@ -69,6 +70,21 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 		s.Members.Workers += m.Workers
 	}
 	return s
+}
+
+// methodAdvice explains a limit, and says what to do.
+func methodAdvice(limit dispatch.MethodLimit) string {
+	const because = "more workers would not help, because "
+	switch limit {
+	case dispatch.LimitHotKey:
+		return because + "most calls wait for the same entries, and their leader runs them in turn; " +
+			"to carry more, shorten the method, or split such an entry into several"
+	case dispatch.LimitShort:
+		return because + "most runs take less time than passing them on would; to carry more, give the members more processors"
+	case dispatch.LimitMember:
+		return because + "a member is fully used by receiving and committing calls; to carry more, give the members more processors, or add members"
+	}
+	return ""
 }
 
 // Declaration returns the stored declaration of a unit, and false if it has none.

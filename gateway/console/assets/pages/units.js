@@ -78,6 +78,7 @@ function Unit({ view, name, theme, query, reload }) {
     <${Failure} error=${error} />
     <${Alarms} view=${view} alarms=${view.alarms.filter((a) => places.includes(a.where))} />
     ${update && html`<p class="notice plain">Update from ${update.from} to ${update.to ?? 'a new version'}, ${update.state}: ${update.detail}.</p>`}
+    ${load?.method_advice && html`<p class="notice plain">Methods: ${load.method_advice}.</p>`}
     <${Queues} queues=${queues} query=${query} onChange=${reload} />
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>

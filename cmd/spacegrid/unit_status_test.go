@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// unit status says that workers cannot take the calls for a hot key, and what to do, in text and in JSON.
+func TestUnitStatusExplainsAHotKey(t *testing.T) {
+	t.Parallel()
+	g, err := grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	type item struct {
+		ID   string `grid:"id,key"`
+		Sold int    `grid:"sold"`
+	}
+	u := processingunit.NewWith("shop", processingunit.Config{MethodsOnWorkers: true})
+	items := processingunit.Space[item](u, "items")
+	sell := processingunit.Method[item, item]{Unit: "shop", Name: "sell"}
+	sell.Handle(u, func(_ context.Context, tx *grid.Tx, i item) (item, error) {
+		defer time.Sleep(time.Millisecond) // so that the runs overlap
+		return items.In(tx).Change(i.ID, grid.Add("sold", 1), grid.OrCreate())
+	})
+	if err := u.Deploy(t.Context(), g); err != nil {
+		t.Fatal(err)
+	}
+	status := func(args ...string) string {
+		var out strings.Builder
+		if code := run(t.Context(), append([]string{"--addr", g.Node().Addr(), "unit", "status", "shop"}, args...), nil, &out, &out); code != 0 {
+			t.Fatalf("status %d: %s", code, &out)
+		}
+		return out.String()
+	}
+	if idle := status() + status("-o", "json"); strings.Contains(idle, "method_limit") || strings.Contains(idle, "workers would not") {
+		t.Errorf("without calls: %s", idle)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer cancel()
+	for range 16 {
+		callers.Go(func() {
+			for ctx.Err() == nil {
+				_, _ = sell.Call(ctx, g, item{ID: "hot"}) // the last one is cancelled
+			}
+		})
+	}
+	for format, want := range map[string]string{
+		"table": "methods      hot-key: more workers would not help",
+		"json":  `"method_limit":"hot-key","method_advice":"more workers would not help`,
+	} {
+		for out := status("-o", format); !strings.Contains(out, want); out = status("-o", format) {
+			if time.Sleep(100 * time.Millisecond); ctx.Err() != nil {
+				t.Fatalf("want %s in %s", want, out)
+			}
+		}
+	}
+}
