@@ -58,7 +58,7 @@ type house struct {
 func main() { member.Main(newHouse()) }
 
 func newHouse() *processingunit.Unit {
-	u := processingunit.New("auction")
+	u := processingunit.NewWith("auction", processingunit.Config{MethodsOnWorkers: true})
 	h := &house{
 		lots:     processingunit.Space[lot](u, "lots"),
 		bids:     processingunit.Space[bid](u, "bids"),

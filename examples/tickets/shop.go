@@ -65,6 +65,7 @@ type shop struct {
 }
 
 func newShop(config processingunit.Config, charge func(context.Context, *processingunit.Job[order]) error) *processingunit.Unit {
+	config.MethodsOnWorkers = true
 	u := processingunit.NewWith("tickets", config)
 	s := &shop{
 		seats:    processingunit.Space[seat](u, "seats"),

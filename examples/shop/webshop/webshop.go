@@ -82,7 +82,7 @@ type shop struct {
 // New returns the unit. Four runs of 50 ms limit an instance to 80 visits a second, so that one small
 // machine can show scaling. A real shop would leave Runs at its default.
 func New(shipping Shipping) *processingunit.Unit {
-	u := processingunit.NewWith("shop", processingunit.Config{Runs: 4})
+	u := processingunit.NewWith("shop", processingunit.Config{Runs: 4, MethodsOnWorkers: true})
 	s := &shop{
 		unit: u, shipping: shipping,
 		catalogue: processingunit.View[Item](u, "catalogue", grid.ViewOptions{}),
@@ -120,7 +120,7 @@ func (s *shop) visit(ctx context.Context, v Visit) (Page, error) {
 	return page, s.visits.Change(ctx, v.Item, grid.Add("count", 1), grid.OrCreate())
 }
 
-// buy is a transaction on the leader of the item's partition.
+// buy is one transaction, on a member or a worker.
 func (s *shop) buy(_ context.Context, tx *grid.Tx, o Order) (Order, error) {
 	sold, err := s.sales.In(tx).Change(o.Item, grid.Add("count", 1), grid.OrCreate())
 	if err != nil {

@@ -21,7 +21,7 @@ type Product struct {
 	Price decimal.Decimal `grid:"price,decimal=12:2"`
 }
 
-// Purchase is the request of the method order. Its key selects the partition in which the method runs.
+// Purchase is the request of the method order. Calls with the same key queue together if they contend.
 type Purchase struct {
 	ID    string `grid:"id,key"`
 	SKU   string `grid:"sku"`
@@ -38,7 +38,7 @@ type Order struct {
 	Placed time.Time       `grid:"placed"`
 }
 
-// Shipment is a job. It has the key of its order, so both are in one partition.
+// Shipment is a job. It has the key of its order.
 type Shipment struct {
 	Order string    `grid:"order,key"`
 	Due   time.Time `grid:"due"`
@@ -58,7 +58,7 @@ type shop struct {
 	shipments *grid.Space[Shipment]
 }
 
-// place is a method: one transaction, on the member that holds the order. It may be run again after a conflict, so it
+// place is a method: one transaction, on a member or a worker. It may be run again after a conflict, so it
 // changes nothing except through tx.
 func (s *shop) place(ctx context.Context, tx *grid.Tx, p Purchase) (Order, error) {
 	if p.Count < 1 {
