@@ -71,7 +71,7 @@ data in a temporary folder that is removed.`,
 	p.Uint64Var(&f.seed, "seed", 0, "seed of the buyers' arrivals and choices (default: drawn)")
 	p.BoolVar(&f.keep, "keep", false, "leave the data directory, with the members' logs")
 	f.released.Register(c)
-	c.AddCommand(memberCommand(a, serve), splitCommand(a), shop.Command(a))
+	c.AddCommand(memberCommand(a, serve), splitCommand(a), shop.Command(a), shop.SaleCommand(a))
 	return c
 }
 

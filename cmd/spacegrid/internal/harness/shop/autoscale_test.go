@@ -82,6 +82,7 @@ func TestAutoscale(t *testing.T) {
 	}{
 		{"scale", scaleUpAndDown}, {"baseline", withoutScaling}, {"kills", kills}, {"updates", updates},
 		{"runaway", noRunaway}, {"scatter", scatterUnderFaults}, {"restart", rollingRestart},
+		{"sale", saleByMethod}, {"hot", hotItem},
 	} {
 		t.Run(run.name, func(t *testing.T) { run.run(t, base) })
 	}

@@ -23,6 +23,7 @@ import (
 const (
 	childWord    = "child"
 	instanceWord = "instance"
+	saleWord     = "sale" // after instanceWord, it selects the program of the sale
 )
 
 // childCommand runs an instance of the shop, or any other subcommand, until the process that owns the
@@ -48,7 +49,10 @@ func childCommand() *cobra.Command {
 				}
 			}()
 			inner, rest := c.Root(), args[1:]
-			if rest[0] == instanceWord {
+			switch {
+			case len(rest) > 1 && rest[0] == instanceWord && rest[1] == saleWord:
+				inner, rest = saleCommand(), rest[2:]
+			case rest[0] == instanceWord:
 				inner, rest = instanceCommand(), rest[1:]
 			}
 			inner.SetArgs(rest)

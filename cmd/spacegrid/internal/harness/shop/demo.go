@@ -79,7 +79,11 @@ func runDemo(ctx context.Context, a *cli.App, keep bool) (err error) {
 	if err := a.Show(r, r.summary()); err != nil || r.OK {
 		return err
 	}
-	for _, v := range r.Violations {
+	return demoFailed(a, r.Violations)
+}
+
+func demoFailed(a *cli.App, violations []string) error {
+	for _, v := range violations {
 		a.Notef("violation: %s", v)
 	}
 	a.Notef("the demo failed (it needs two idle cores; --keep leaves the logs)")
@@ -100,22 +104,12 @@ func (d *demo) run(ctx context.Context) (*report, error) {
 	d.load = startLoad(ctx, demoItems, lightQuietRate, buyEvery, d.rig.visit)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	// phase samples a load for some seconds, or until more returns false.
-	phase := func(rate, seconds int, more func(second int) bool) {
-		d.load.setRate(rate)
-		for second := 1; second <= seconds && ctx.Err() == nil; second++ {
-			<-tick.C
-			if d.sample(ctx, rate); !more(second) {
-				return
-			}
-		}
-	}
 	r := &report{}
 	d.screen.sayf("%d visits a second: each reads a view and adds to a counter, and every tenth buys", lightQuietRate)
-	phase(lightQuietRate, quietSeconds, func(int) bool { return true })
+	d.phase(ctx, tick, lightQuietRate, quietSeconds, func(int) bool { return true })
 	r.Instances[0] = d.last.instances
 	d.screen.sayf("the sale begins: %d visits a second, of which an instance carries 40", lightPeakRate)
-	phase(lightPeakRate, peakSeconds, func(second int) bool {
+	d.phase(ctx, tick, lightPeakRate, peakSeconds, func(second int) bool {
 		if d.last.instances > r.Instances[1] {
 			r.Instances[1], r.UpSeconds = d.last.instances, second
 		}
@@ -123,20 +117,37 @@ func (d *demo) run(ctx context.Context) (*report, error) {
 	})
 	r.PeakP99MS = d.last.p99.Milliseconds()
 	d.screen.sayf("the sale is over: %d visits a second", lightQuietRate)
-	phase(lightQuietRate, ebbSeconds, func(int) bool { return d.last.instances > members })
+	d.phase(ctx, tick, lightQuietRate, ebbSeconds, func(int) bool { return d.last.instances > members })
 	r.Instances[2] = d.last.instances
-	calls := d.load.stop()
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	d.screen.sayf("comparing the receipts with the grid, and stopping the members to read their stores")
-	p, err := d.rig.prove(ctx, calls)
+	_, p, err := d.finish(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r.proof, r.Seconds = *p, time.Since(d.screen.start).Round(time.Second).Seconds()
 	r.OK = len(p.Violations) == 0 && p.Receipts > 0 && r.Instances[1] > members && r.Instances[2] == members
 	return r, nil
+}
+
+// phase samples a load for some seconds, or until more returns false.
+func (d *demo) phase(ctx context.Context, tick *time.Ticker, rate, seconds int, more func(second int) bool) {
+	d.load.setRate(rate)
+	for second := 1; second <= seconds && ctx.Err() == nil; second++ {
+		<-tick.C
+		if d.sample(ctx, rate); !more(second) {
+			return
+		}
+	}
+}
+
+// finish ends the load, and returns its calls and their proof.
+func (d *demo) finish(ctx context.Context) ([]call, *proof, error) {
+	calls := d.load.stop()
+	if ctx.Err() != nil {
+		return nil, nil, context.Cause(ctx)
+	}
+	d.screen.sayf("comparing the receipts with the grid, and stopping the members to read their stores")
+	p, err := d.rig.prove(ctx, calls)
+	return calls, p, err
 }
 
 // sample shows the last second, and the provisioner's new decisions.
@@ -156,17 +167,21 @@ func (d *demo) sample(ctx context.Context, rate int) {
 	}
 }
 
-func (r *report) summary() *cli.Table {
-	t, verdict := &cli.Table{}, "receipts, grid and stores agree"
-	if len(r.Violations) > 0 {
-		verdict = "receipts, grid and stores DIFFER"
+func verdict(violations []string) string {
+	if len(violations) > 0 {
+		return "receipts, grid and stores DIFFER"
 	}
+	return "receipts, grid and stores agree"
+}
+
+func (r *report) summary() *cli.Table {
+	t := &cli.Table{}
 	t.Add("instances", fmt.Sprintf("%d → %d → %d; the most after %d s", r.Instances[0], r.Instances[1], r.Instances[2], r.UpSeconds))
 	t.Add("p99", fmt.Sprintf("%d ms at the end of the peak", r.PeakP99MS))
 	t.Add("calls", fmt.Sprintf("%d answered, %d failed, %d unclear", r.Answered, r.Failed, r.Unclear))
 	t.Add("visits", fmt.Sprintf("%d counted in the grid", r.Visits))
 	t.Add("orders", fmt.Sprintf("%d receipts, %d in the grid", r.Receipts, r.Orders))
 	t.Add("stores", fmt.Sprintf("%d of %d have the grid's orders and visits", r.Stores, members))
-	t.Add("verdict", verdict)
+	t.Add("verdict", verdict(r.Violations))
 	return t
 }

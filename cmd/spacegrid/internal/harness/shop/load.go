@@ -78,19 +78,22 @@ func startLoad(ctx context.Context, items, rate, buyEvery int, visit visitFunc) 
 			if n%buyEvery == 0 {
 				c.Buyer = fmt.Sprint("buyer-", n)
 			}
-			l.running.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, callTimeout)
-				defer cancel()
-				c.page, c.err = visit(ctx, c.Visit)
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				c.ended = time.Now()
-				l.calls = append(l.calls, c)
-			})
+			l.running.Go(func() { l.call(ctx, c, visit) })
 			due = due.Add(time.Second / time.Duration(l.rate.Load()))
 		}
 	})
 	return l
+}
+
+// call makes one call, and records its outcome.
+func (l *load) call(ctx context.Context, c call, visit visitFunc) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	c.page, c.err = visit(ctx, c.Visit)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.ended = time.Now()
+	l.calls = append(l.calls, c)
 }
 
 // setRate changes the rate, and returns the time of the change.

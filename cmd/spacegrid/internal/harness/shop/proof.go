@@ -25,11 +25,15 @@ type books struct {
 }
 
 // readBooks reads the books through a function that returns all entries of a space.
-func readBooks(read func(space string) (map[string]workload.StoredEntry, error)) (books, error) {
+func (r *rig) readBooks(read func(space string) (map[string]workload.StoredEntry, error)) (books, error) {
 	b := books{orders: map[webshop.Order]bool{}}
 	err := eachValue(read, "orders", func(o webshop.Order) { b.orders[o] = true })
+	counters := "visits"
+	if r.sale {
+		counters = "sales" // there, every visit is a sale
+	}
 	if err == nil {
-		err = eachValue(read, "visits", func(c webshop.Counter) { b.visits += c.Count })
+		err = eachValue(read, counters, func(c webshop.Counter) { b.visits += c.Count })
 	}
 	return b, err
 }
@@ -115,7 +119,7 @@ func (r *rig) prove(ctx context.Context, calls []call) (*proof, error) {
 	var p *proof
 	// Eventual writes commit after their calls are answered, so wait until the count is plausible and steady.
 	err := lab.Poll(ctx, patience, "the visits are committed", func(ctx context.Context) error {
-		b, err := readBooks(func(space string) (map[string]workload.StoredEntry, error) {
+		b, err := r.readBooks(func(space string) (map[string]workload.StoredEntry, error) {
 			return harness.ReadGrid(ctx, r.grid, space)
 		})
 		if err != nil {
@@ -145,7 +149,7 @@ func (r *rig) prove(ctx context.Context, calls []call) (*proof, error) {
 		if err != nil {
 			return nil, err
 		}
-		b, err := readBooks(func(space string) (map[string]workload.StoredEntry, error) { return content[space], nil })
+		b, err := r.readBooks(func(space string) (map[string]workload.StoredEntry, error) { return content[space], nil })
 		if err != nil {
 			return nil, err
 		}

@@ -39,6 +39,7 @@ const (
 // setup is what differs between runs.
 type setup struct {
 	program    string // the spacegrid binary
+	sale       bool   // the instances run saleCommand, and not the example shop
 	items      int
 	most       int // instances
 	downAfter  time.Duration
@@ -113,9 +114,13 @@ func child(args ...string) []string {
 // declare writes the declaration of the unit. JSON is a form of YAML.
 func (r *rig) declare() error {
 	type object = map[string]any
+	instance := child(instanceWord)
+	if r.sale {
+		instance = child(instanceWord, saleWord)
+	}
 	b, err := json.Marshal(object{
 		"unit":       unitName,
-		"run":        slices.Concat([]string{r.program}, child(instanceWord), r.args),
+		"run":        slices.Concat([]string{r.program}, instance, r.args),
 		"instances":  object{"min": members, "max": r.most},
 		"target":     object{"concurrency": 3, "cpu": 0.7},
 		"down_after": r.downAfter.String(),
