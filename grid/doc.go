@@ -89,6 +89,6 @@
 //
 // # Limitations
 //
-// Partitioning is visible to the application. Operations on several partitions are atomic only
-// inside [Grid.Transact], which takes two more raft rounds if they are in several groups.
+// Operations on several partitions are atomic only inside [Grid.Transact] or a [Handler]. Those
+// take two more raft rounds if the partitions are in several groups.
 package grid

@@ -37,7 +37,7 @@ var (
 	ErrUnknownHandler = cluster.ErrUnknownHandler
 )
 
-// ErrCrossPartition is returned when operations that must be atomic span several partitions.
+// ErrCrossPartition means that an atomic batch, a part of a scatter, or a handler below level 18 has left its one partition.
 var ErrCrossPartition = errors.New("grid: the keys of one atomic batch lie in several partitions (give them a common {tag}, or use Transact)")
 
 // errUnformed is returned by calls that need the partition count before the member knows it.

@@ -1,7 +1,8 @@
 // Package processingunit runs application code next to the data that it works on. A [Unit] declares
 // spaces and these kinds of functions:
 //
-//   - A [Method] handles a request as one transaction on a member that holds its partition.
+//   - A [Method] handles a request as one transaction, which may read, write and search any space. It runs
+//     on a member, and with Config.MethodsOnWorkers also on workers.
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
 //   - [Every] runs on a schedule, in one process at a time.
@@ -26,7 +27,7 @@
 // # Guarantees
 //
 // A handler's reads are validated when its transaction commits. Its writes commit together with its
-// response, in one log record, exactly once per request. A handler may be run several times, so it
+// response, exactly once per request, wherever it has run. A handler may be run several times, so it
 // must have no side effects except through its transaction.
 //
 // Requests for the same entry wait in a per-key queue on the partition's leader. They are served in
@@ -39,8 +40,8 @@
 //
 // # Limitations
 //
-// A handler's transaction is confined to one partition: the keys that it uses must share a {tag} or
-// be the routing key itself.
+// A handler may use 4,096 keys and 8 MiB. A call that uses several raft groups takes a two-phase commit.
+// Keys that share a {tag} are always in one group.
 //
 // A member that lacks a unit still leads its partitions, and requests for them fail with
 // grid.ErrUnknownHandler. To shut a member down, close its grid, which transfers leadership. There

@@ -18,7 +18,7 @@ func Example_acrossPartitions() {
 	inNewGrid(func(ctx context.Context, g *grid.Grid, seats *grid.Space[Seat]) error {
 		u := processingunit.New("tickets")
 		checkout := processingunit.Method[Basket, int]{Unit: "tickets", Name: "checkout"}
-		checkout.HandleAcross(u, func(_ context.Context, tx *grid.Tx, basket Basket) (total int, err error) {
+		checkout.Handle(u, func(_ context.Context, tx *grid.Tx, basket Basket) (total int, err error) {
 			for _, id := range basket.Seats {
 				seat, err := seats.In(tx).Change(id, grid.If("buyer = ''"), grid.Set("buyer", basket.Buyer))
 				if err != nil {
@@ -41,4 +41,29 @@ func Example_acrossPartitions() {
 	// ann 30 false
 	// bob 0 true
 	// bob 25 false
+}
+
+// A transaction sells the cheapest seats that are free.
+func Example_orderInTransaction() {
+	inNewGrid(func(ctx context.Context, g *grid.Grid, seats *grid.Space[Seat]) error {
+		for _, buyer := range []string{"ann", "bob"} {
+			var sold []Seat
+			err := g.Transact(ctx, func(tx *grid.Tx) error {
+				cheapest, err := seats.In(tx).QueryWith(grid.Where("buyer = ''"), grid.QueryOptions{OrderBy: "price", Limit: 2})
+				for i := 0; i < len(cheapest) && err == nil; i++ {
+					cheapest[i], err = seats.In(tx).Change(cheapest[i].ID, grid.Set("buyer", buyer))
+				}
+				sold = cheapest
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			fmt.Println(sold)
+		}
+		return nil
+	})
+	// Output:
+	// [{B1 B 10 ann} {A1 A 20 ann}]
+	// [{A2 A 25 bob}]
 }

@@ -2,6 +2,7 @@ package examples
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -15,14 +16,24 @@ type Customer struct {
 }
 
 type Rental struct {
-	ID       int    `grid:"id,key"`
-	Customer string `grid:"customer,routing"`
-	Bike     string `grid:"bike,index"`
+	ID       string `grid:"id,key"`
+	Customer string `grid:"customer,index"`
+	Bike     string `grid:"bike"`
+}
+
+type Rent struct {
+	Customer string `grid:"customer,key"`
+	Bike     string `grid:"bike"`
 }
 
 type Tariff struct {
 	Bike  string `grid:"bike,key"`
 	Cents int    `grid:"cents"`
+}
+
+type Trip struct {
+	ID       int    `grid:"id,key"`
+	Customer string `grid:"customer,routing"`
 }
 
 func must[T any](v T, err error) T {
@@ -32,7 +43,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// A handler reaches the entries that share its routing value, and views. Other keys need HandleAcross.
+// A method searches a whole space, and writes an entry with a drawn id. A refusal leaves nothing behind.
 func Example_modelling() {
 	inNewGrid(func(ctx context.Context, g *grid.Grid, _ *grid.Space[Seat]) error {
 		u := processingunit.New("bikes")
@@ -40,53 +51,53 @@ func Example_modelling() {
 		rentals := processingunit.Space[Rental](u, "rentals")
 		tariffs := processingunit.View[Tariff](u, "tariffs", grid.ViewOptions{})
 
-		rent := processingunit.Method[Rental, Customer]{Unit: "bikes", Name: "rent"}
-		rent.Handle(u, func(ctx context.Context, tx *grid.Tx, r Rental) (Customer, error) {
-			tariff, err := tariffs.Read(ctx, r.Bike) // from this member's memory
+		rent := processingunit.Method[Rent, Customer]{Unit: "bikes", Name: "rent"}
+		rent.Handle(u, func(ctx context.Context, tx *grid.Tx, r Rent) (Customer, error) {
+			tariff, err := tariffs.Read(ctx, r.Bike) // from this process's memory
 			if err != nil {
 				return Customer{}, err
 			}
-			if err := rentals.In(tx).Write(r); err != nil {
+			rented, err := rentals.In(tx).Query(grid.Template{"customer": r.Customer})
+			if err != nil {
+				return Customer{}, err
+			}
+			if len(rented) >= 2 {
+				return Customer{}, processingunit.Refuse("%s has two bikes", r.Customer)
+			}
+			if err := rentals.In(tx).Write(Rental{ID: rand.Text(), Customer: r.Customer, Bike: r.Bike}); err != nil {
 				return Customer{}, err
 			}
 			return customers.In(tx).Change(r.Customer, grid.Add("credit", -tariff.Cents).Min(0))
 		})
-
-		type Gift struct {
-			From  string `grid:"from,routing"`
-			To    string `grid:"to"`
-			Cents int    `grid:"cents"`
-		}
-		transfer := func(_ context.Context, tx *grid.Tx, gift Gift) (Customer, error) {
-			if _, err := customers.In(tx).Change(gift.From, grid.Add("credit", -gift.Cents).Min(0)); err != nil {
-				return Customer{}, err
-			}
-			return customers.In(tx).Change(gift.To, grid.Add("credit", gift.Cents))
-		}
-		give := processingunit.Method[Gift, Customer]{Unit: "bikes", Name: "give"}
-		give.HandleAcross(u, transfer)
-
-		confined := processingunit.Method[Gift, Customer]{Unit: "bikes", Name: "confined"}
-		confined.Handle(u, transfer)
 		if err := u.Deploy(ctx, g); err != nil {
 			return err
 		}
-		must(customers.Write(ctx, Customer{"ann", 500}))
+		must(customers.Write(ctx, Customer{"ann", 1000}))
 		must(customers.Write(ctx, Customer{"bob", 0}))
 		must(tariffs.Space().Write(ctx, Tariff{"tandem", 300}))
-		fmt.Println(must(rent.Call(ctx, g, Rental{17, "ann", "tandem"})))
-		_, err := rent.Call(ctx, g, Rental{18, "ann", "tandem"})
+		fmt.Println(must(rent.Call(ctx, g, Rent{"ann", "tandem"})), must(rent.Call(ctx, g, Rent{"ann", "tandem"})))
+		_, err := rent.Call(ctx, g, Rent{"ann", "tandem"})
+		refusal, _ := errors.AsType[*grid.HandlerError](err)
+		fmt.Println(refusal.Message)
+		_, err = rent.Call(ctx, g, Rent{"bob", "tandem"})
 		fmt.Println(errors.Is(err, grid.ErrRange), must(rentals.Count(ctx, nil)))
-		_, err = confined.Call(ctx, g, Gift{"ann", "bob", 50})
-		fmt.Println(err != nil, must(give.Call(ctx, g, Gift{"ann", "bob", 50})))
+		return nil
+	})
+	// Output:
+	// {ann 700} {ann 400}
+	// ann has two bikes
+	// true 2
+}
 
-		rental, err := rentals.Read(ctx, grid.RoutedKey{Routing: "ann", Key: 17})
-		fmt.Println(rental, must(rentals.Read(ctx, "{ann}17")))
+// A routing field is part of the key.
+func Example_routing() {
+	inNewGrid(func(ctx context.Context, g *grid.Grid, _ *grid.Space[Seat]) error {
+		trips := must(grid.OpenSpace[Trip](ctx, g, "trips"))
+		must(trips.Write(ctx, Trip{17, "ann"}))
+		trip, err := trips.Read(ctx, grid.RoutedKey{Routing: "ann", Key: 17})
+		fmt.Println(trip, must(trips.Read(ctx, "{ann}17")))
 		return err
 	})
 	// Output:
-	// {ann 200}
-	// true 1
-	// true {bob 50}
-	// {17 ann tandem} {17 ann tandem}
+	// {17 ann} {17 ann}
 }
