@@ -59,11 +59,14 @@ func Example_orderInTransaction() {
 			if err != nil {
 				return err
 			}
-			fmt.Println(sold)
+			for _, seat := range sold {
+				fmt.Println(seat.Buyer, seat.Price)
+			}
 		}
 		return nil
 	})
 	// Output:
-	// [{B1 B 10 ann} {A1 A 20 ann}]
-	// [{A2 A 25 bob}]
+	// ann 10
+	// ann 20
+	// bob 25
 }
