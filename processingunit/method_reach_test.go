@@ -210,6 +210,49 @@ func TestARefusalRestsOnOneState(t *testing.T) {
 	})
 }
 
+// A call need not use the partition of its own key, whatever it does in the others.
+func TestACallThatUsesOnlyOtherPartitions(t *testing.T) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters := processingunit.Space[counter](u, "counters")
+			addOne.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				in, name := counters.In(tx), r.Rest[0]
+				switch r.Order {
+				case "write":
+					return 1, in.Write(counter{Name: name, N: 1})
+				case "change":
+					changed, err := in.Change(name, grid.Add("n", 1))
+					return changed.N, err
+				case "delete":
+					return 3, errorOf(in.Delete(name))
+				}
+				found, err := in.Read(name)
+				if err == nil && r.Order == "refuse" {
+					err = errEnough
+				}
+				return found.N, err
+			})
+			return u
+		})
+		g := c.Dial()
+		for i := range 12 {
+			name := fmt.Sprint("other", i)
+			for _, step := range []struct {
+				do   string
+				want int
+				err  error
+			}{{"write", 1, nil}, {"change", 2, nil}, {"read", 2, nil}, {"refuse", 0, errEnough}, {"delete", 3, nil}} {
+				n, err := addOne.Call(t.Context(), g, cart{First: "buyer", Rest: []string{name}, Order: step.do})
+				if n != step.want || !errors.Is(err, step.err) {
+					t.Errorf("%s of %s: %d, %v", step.do, name, n, err)
+				}
+			}
+			wantCounts(t, g, map[string]int{name: 0})
+		}
+	})
+}
+
 // An entry in another partition expires by that partition's clock, and a change keeps its lease.
 func TestLeasesInOtherPartitions(t *testing.T) {
 	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {

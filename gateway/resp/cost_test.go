@@ -95,7 +95,7 @@ func requestKinds() []requestKind {
 		{"Transact in one partition", transact("{stock}order"), 1, 2, 1, 97},
 		{"Transact in two", transact("order"), 1, 2, 1, 105},
 		{"a handler in one partition", call(sellInOne, "{stock}order"), 1, 2, 1, 100},
-		{"a handler in two", call(sellAcross, "order"), 1, 2, 1, 180},
+		{"a handler in two", call(sellAcross, "order"), 1, 2, 1, 110},
 	}
 }
 

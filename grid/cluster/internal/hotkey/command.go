@@ -87,6 +87,10 @@ func (b *commandBuffer) byPartition(home space.PartitionID, txn space.TxnID, ops
 	}
 	slices.SortStableFunc(b.order, func(x, y int32) int { return cmp.Compare(rank(x), rank(y)) })
 	b.ops = append(slices.Grow(b.ops[:0], 1+len(ops)), space.Op{Code: space.OpPrepare, Flags: space.FlagCommit | space.FlagSettled, Txn: txn})
+	if rank(b.order[0]) >= 0 {
+		// The run has used only other partitions, and an OpPrepare may not stand alone. Callers read only the last responses.
+		b.ops = append(b.ops, space.Op{Code: space.OpRespond})
+	}
 	last := home
 	for _, i := range b.order {
 		if o := &ops[i]; o.Home != last && o.Code != space.OpRespond {
