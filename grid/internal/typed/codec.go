@@ -83,7 +83,7 @@ func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ 
 	switch {
 	case stored == nil:
 	case current != nil && current.Source.Number != 0:
-		e.Value, err = c.Plan.MergeRow(stored, e.Value)
+		e.Value, err = mergeRow(c.Plan, current, stored, e.Value)
 	default:
 		e.Value, err = c.Plan.Merge(stored, e.Value)
 	}
@@ -163,4 +163,19 @@ func unstorable(err error, hint string) error {
 		return &space.Error{Code: space.CodeTooLarge, Detail: err.Error(), Hint: "split it over several entries"}
 	}
 	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: hint}
+}
+
+// mergeRow merges a value with the stored row that it was read from. A write that leaves out a column with a default
+// keeps its value, so a field that the program has cleared is written as zero despite omitempty.
+func mergeRow(plan *gocodec.Plan, def *space.Definition, stored, fresh []byte) ([]byte, error) {
+	merged, err := plan.MergeRow(stored, fresh)
+	if err != nil {
+		return nil, err
+	}
+	for _, column := range def.Source.Columns.List() {
+		if merged, err = plan.WithCleared(stored, merged, column.Field); err != nil {
+			return nil, err
+		}
+	}
+	return merged, nil
 }

@@ -23,6 +23,21 @@ func (p *Plan) MergeRow(stored, fresh []byte) ([]byte, error) {
 	return p.merge(stored, fresh, keepAbsent)
 }
 
+// WithCleared returns the result of MergeRow with an explicit zero for a top-level field that the program has cleared
+// and omitempty has left out. It is for a field that would otherwise keep its stored value.
+func (p *Plan) WithCleared(stored, merged []byte, name string) ([]byte, error) {
+	f := p.direct().byName[name]
+	_, had := msgp.Field(stored, name)
+	if _, has := msgp.Field(merged, name); has || !had || f == nil || !f.omitEmpty || f.name != name {
+		return merged, nil
+	}
+	null := msgp.AppendNil(nil)
+	if zero := f.plan.recoded(null, f.plan); zero != nil {
+		return msgp.SetField(nil, merged, name, zero)
+	}
+	return msgp.SetField(nil, merged, name, null)
+}
+
 // absentRule says what becomes of a field that the stored value lacks and the program has left at zero.
 type absentRule bool
 
