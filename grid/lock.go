@@ -138,8 +138,8 @@ func (g *Grid) ObserveLeader(ctx context.Context, name string) iter.Seq2[string,
 
 // Holds makes the transaction depend on a lock, given by its [Lock] Name and ID: it commits only
 // while that acquisition lasts. Holds returns ErrFenced if the lock was lost or released; return
-// that error. A lock belongs to the partition of the key that equals its name, which matters in a
-// handler that is confined to one partition.
+// that error. A lock belongs to the partition of the key that equals its name, so with several
+// raft groups, a handler that holds it may have to commit across them.
 func (tx *Tx) Holds(name, id string) error {
 	key, err := locks.Key(name, id)
 	if err != nil {

@@ -131,7 +131,7 @@ func (s *groupSource) checkLimits() error {
 		return nil
 	}
 	s.tx.broken = &space.Error{
-		Code: space.CodeTooLarge, Detail: fmt.Sprintf("a handler uses more than %d keys or %d bytes", space.MaxOps, space.MaxCommandBytes), Hint: "split the request",
+		Code: space.CodeTooLarge, Detail: fmt.Sprintf("a handler uses more than %d keys or %d bytes", space.MaxOps, space.MaxCommandBytes), Hint: "split the request, or narrow its queries",
 	}
 	return s.tx.broken
 }

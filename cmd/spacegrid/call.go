@@ -20,8 +20,8 @@ func (a *app) callCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "call UNIT HANDLER [KEY] JSON",
 		Short: "Call a handler of a processing unit and print its response",
-		Long: `Call a handler of a processing unit, and print the response as JSON. A method runs on the
-member that holds its key. KEY may be left out if the request has it, in the field that
+		Long: `Call a handler of a processing unit, and print the response as JSON. A method runs as one
+transaction, routed by its key. KEY may be left out if the request has it, in the field that
 its Go type tags as routing or key. A service takes no key, and runs on any instance. A
 scatter takes none either, and runs in every partition.
 

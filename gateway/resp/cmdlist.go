@@ -227,7 +227,7 @@ func spaceCommands() []Spec {
 		{"space.ack", 4, Write, claimKey, Spaces, "", "Acknowledges a claimed entry, which removes it.", nil},
 		{"space.aggregate", -2, ReadOnly, noKeys, Spaces, "", "Counts, sums and groups matching entries on the members that hold them.", nil},
 		{"space.alter", -4, Write | Admin, noKeys, Spaces, "", "Changes the indexes, declared fields and claim settings of a space.", nil},
-		{"space.call", -5, Write | DenyOOM, callKey, Spaces, "", "Calls a handler of a processing unit, in the partition of a key.", nil},
+		{"space.call", -5, Write | DenyOOM, callKey, Spaces, "", "Calls a handler of a processing unit with a routing key.", nil},
 		{"space.change", -6, Write | DenyOOM | MovableKeys, spaceKey, Spaces, "", "Updates an entry in place by key, or all matching entries.", nil},
 		{"space.claim", -4, Write | MovableKeys, spaceKey, Spaces, "", "Hides an entry for a while and returns it with a token, and may wait for it.", nil},
 		{"space.count", -2, ReadOnly, noKeys, Spaces, "", "Counts the entries of a space, or those that match.", nil},

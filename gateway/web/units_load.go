@@ -59,7 +59,7 @@ func (s *Server) loadAnswerOf(ctx context.Context, unit string, signal *unitload
 }
 
 var (
-	descLoadRunning   = prometheus.NewDesc("spacegrid_unit_load_running", "Calls of a unit's services and routes that run in the whole grid, as a mean over 3 s.", []string{"unit"}, nil)
+	descLoadRunning   = prometheus.NewDesc("spacegrid_unit_load_running", "Calls of a unit's services, routes and methods for workers that run in the whole grid, as a mean over 3 s.", []string{"unit"}, nil)
 	descLoadWaiting   = prometheus.NewDesc("spacegrid_unit_load_waiting", "Calls that wait for an instance, as a mean over 3 s.", []string{"unit"}, nil)
 	descLoadRejected  = prometheus.NewDesc("spacegrid_unit_load_rejected", "Calls a second that found the queue full or waited too long.", []string{"unit"}, nil)
 	descLoadCompleted = prometheus.NewDesc("spacegrid_unit_load_completed", "Calls and jobs a second that a unit completes.", []string{"unit"}, nil)

@@ -251,7 +251,7 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 func (p *Process) introduce(g *grid.Grid) {
 	c := &p.Config
 	if g.Node() == nil {
-		p.notef("worker  http %s  (no data here: methods run on the members)", orNone(c.HTTP))
+		p.notef("worker  http %s  (no data here: it is on the members)", orNone(c.HTTP))
 		return
 	}
 	p.notef("member %s  redis %s  http %s  members %s  gossip %s", g.Node().Name(), orNone(c.RESP), orNone(c.HTTP), c.Listen, c.Gossip)

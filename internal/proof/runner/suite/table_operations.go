@@ -20,10 +20,10 @@ func applications() []Suite {
 		},
 		{
 			Name: "autoscale", About: "scale a shop 3 → 20 → 3, with kills and updates; `RUNS=\"kills bugs\"` selects",
-			Kind: Long, Needs: []Need{postgres}, Quiet: true, Usual: 14 * minute, Builds: binary,
+			Kind: Long, Needs: []Need{postgres}, Quiet: true, Usual: 15 * minute, Builds: binary,
 			steps: autoscaleSteps,
 			parts: cut(
-				part("scaling", 4*minute, "RUNS=scale,baseline,runaway,decisions"),
+				part("scaling", 5*minute, "RUNS=scale,baseline,runaway,decisions,sale,hot"),
 				part("faults", 5*minute, "RUNS=kills,updates,scatter,restart"),
 				part("bugs", 5*minute, "RUNS=bugs"),
 			),
@@ -73,7 +73,7 @@ func autoscaleSteps(v Vars) ([]Step, error) {
 		return test("./internal/admin/autoscale", "^TestDecide", "-count=1")
 	}}
 	return chooseRuns(v,
-		subtests("./cmd/spacegrid/internal/harness/shop", "TestAutoscale", flags, "scale", "baseline", "kills", "updates", "runaway", "scatter", "restart"),
+		subtests("./cmd/spacegrid/internal/harness/shop", "TestAutoscale", flags, "scale", "baseline", "kills", "updates", "runaway", "scatter", "restart", "sale", "hot"),
 		decisions,
 		seededBugs("bugs", "elastic-"),
 	)
