@@ -22,11 +22,24 @@ import (
 // leaderView is the group as a local transaction sees it. The views of a cluster.Node implement it.
 type leaderView interface {
 	cluster.View
+	groupReader
+	// Queued reports whether other calls wait for this run.
+	Queued() bool
+	// Room returns an empty slice to which the operations of the run may be appended.
+	Room() []space.Op
+	// Abandon answers the call while its handler still runs. Any goroutine may call it.
+	Abandon(err error)
+
+	Level() space.Level
+	Bus() *pubsub.Bus
+	PublishOnCommit(messages []*pubsub.Message) space.Op
+}
+
+// groupReader reads any partition of a group.
+type groupReader interface {
 	// Reach reports whether a partition is in the group. After another one than the home was reached, the run's
 	// operations must have their partitions in Home.
 	Reach(in space.PartitionID) bool
-	// Queued reports whether other calls wait for this run.
-	Queued() bool
 	// GetIn is Get for any partition. The code is CodeUnprepared if that is not in the group.
 	GetIn(in space.PartitionID, id space.ID, key []byte) (space.Entry, space.Code)
 	// Now returns the time on a partition's clock.
@@ -38,17 +51,9 @@ type leaderView interface {
 	Rank(q rpc.Match) (rpc.Matched, error)
 	// Overwritten reports whether a call before this one has changed an entry, and not committed yet.
 	Overwritten(id space.ID, key []byte) bool
-	// Room returns an empty slice to which the operations of the run may be appended.
-	Room() []space.Op
-	// Abandon answers the call while its handler still runs. Any goroutine may call it.
-	Abandon(err error)
-
-	Level() space.Level
 	// Elements returns the structure under a key as it is now, or nil.
 	Elements(in space.PartitionID, id space.ID, key []byte) *structure.Structure
 	FindJob(in space.PartitionID, id space.ID, key []byte) (rpc.FoundJob, error)
-	Bus() *pubsub.Bus
-	PublishOnCommit(messages []*pubsub.Message) space.Op
 }
 
 // localTxBuffer is pooled storage for the first entries of a handler's transaction.

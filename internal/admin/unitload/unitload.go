@@ -82,7 +82,7 @@ func methodAdvice(limit dispatch.MethodLimit) string {
 	case dispatch.LimitShort:
 		return because + "most runs take less time than passing them on would; to carry more, give the members more processors"
 	case dispatch.LimitMember:
-		return because + "a member is fully used by receiving and committing calls; to carry more, give the members more processors, or add members"
+		return because + "a member is fully used by receiving and committing calls; to carry more, give the members more processors"
 	}
 	return ""
 }

@@ -154,7 +154,7 @@ type Status struct {
 type Hosting interface{ isHosting() }
 
 // HooksIn replaces *h with a copy of its hooks, and returns that to be read or changed.
-func HooksIn(h *Hosting) *Hooks {
+func HooksIn(h *Hosting) *Hooks { //nolint:gocritic // it replaces the interface value
 	hooks := new(Hooks)
 	if old, ok := (*h).(*Hooks); ok {
 		*hooks = *old
@@ -162,8 +162,6 @@ func HooksIn(h *Hosting) *Hooks {
 	*h = hooks
 	return hooks
 }
-
-func (*Hooks) isHosting() {}
 
 // Hooks are what a program gives its member for backups.
 type Hooks struct {
@@ -176,6 +174,8 @@ type Hooks struct {
 	// OfSite says that nobody has asked for a restore. Restore then only keeps the members of a site from forming an empty cluster.
 	OfSite bool
 }
+
+func (*Hooks) isHosting() {}
 
 // LevelError returns the refusal of a grid that is below space.LevelOperations.
 func LevelError(level space.Level) error {

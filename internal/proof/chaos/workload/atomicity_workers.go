@@ -45,7 +45,7 @@ func (a *Atomicity) runWorker(ctx context.Context, p Place, number int, life tim
 	if err != nil {
 		return
 	}
-	defer g.Close()
+	defer func() { _ = g.Close() }() // it may have been killed
 	if a.hostWorker(g) == nil {
 		<-ctx.Done()
 	}
