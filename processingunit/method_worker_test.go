@@ -113,7 +113,8 @@ func TestWorkersRunMethods(t *testing.T) {
 			t.Errorf("%d runs on members and %d on workers", members, workers)
 		}
 		time.Sleep(time.Second) // a worker reports twice a second
-		if load := s.load(t, c.Dial()); load.Completed == 0 || load.MethodLimit != "" {
+		// The members report the real processor use of the test's process, which may well be full.
+		if load := s.load(t, c.Dial()); load.Completed == 0 || load.MethodLimit != "" && load.MethodLimit != dispatch.LimitMember {
 			t.Errorf("the load has %.1f calls a second, and the limit %q", load.Completed, load.MethodLimit)
 		}
 	})
