@@ -3,11 +3,11 @@
 package bench
 
 import (
-	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/internal/proof/programtest"
 )
 
 // Each peer sells, passes its audit, and has a processor time for every server and for its caller.
@@ -16,8 +16,8 @@ func TestScalePeers(t *testing.T) {
 		t.Run(peer, func(t *testing.T) {
 			if peer == peerPostgres {
 				postgrestest.Need(t)
-			} else if _, err := exec.LookPath(tarantoolProgram); err != nil {
-				t.Skip("tarantool is not installed: apt-get install tarantool")
+			} else {
+				programtest.Need(t, tarantoolProgram)
 			}
 			cfg := ScaleConfig{Peers: []string{peer}, Items: 16, Load: Load{Clients: 4, Warmup: -1, Duration: 500 * time.Millisecond}}.withDefaults()
 			var report Report

@@ -46,6 +46,7 @@ var programs = map[string]source{
 	"redis-server":    {pkg: "redis-server"},
 	"sqlite3":         {pkg: "sqlite3"},
 	"strace":          {pkg: "strace"},
+	"tarantool":       {pkg: "tarantool"},
 
 	"chromium":      {pkg: "chromium", optional: true},
 	"prometheus":    {pkg: "prometheus", optional: true},
