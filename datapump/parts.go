@@ -81,7 +81,8 @@ func (p *Pump) finishResync(ctx context.Context, f *feed) {
 		return
 	}
 	pause := r.parts.came(waiting, p.cfg.Now())
-	if r.parts.stalled = pause == partsPause && p.waitsAlone(ctx, sink); r.parts.stalled {
+	r.parts.stalled = pause == partsPause && p.waitsAlone(ctx, sink)
+	if r.parts.stalled {
 		pause = awaitEvery
 	}
 	p.restResync(f, pause)

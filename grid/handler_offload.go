@@ -87,11 +87,11 @@ func (h *hostedHandler) execute(tx *Tx, s offloadSource, abandon func(error)) (r
 // runOnWorker passes a run to a worker, and reports whether its result may be committed.
 func (h *hostedHandler) runOnWorker(tx *Tx, s offloadSource, worker *dispatch.Worker) (workerrun.Result, bool) {
 	call, state := tx.handler.call, h.g.unguarded.State()
-	check := worker.Who().Checker(state)
+	check := worker.User().Checker(state)
 	request := workerrun.Request{Level: tx.source.level(), Key: call.Key, Body: call.Body}
 	known := h.offload.spaces()
 	for _, id := range known {
-		if worker.Who() != nil && check.Key(access.Read, id, call.Key) != nil {
+		if worker.User() != nil && check.Key(access.Read, id, call.Key) != nil {
 			continue
 		}
 		if e, present, ok := s.peek(id, call.Key); ok && len(e.Value) <= maxSentBytes {
@@ -104,7 +104,7 @@ func (h *hostedHandler) runOnWorker(tx *Tx, s offloadSource, worker *dispatch.Wo
 	}
 	result, err := workerrun.ParseResult(answer, len(state.Table))
 	if err == nil {
-		err = h.permit(tx.ctx, worker.Who(), &result)
+		err = h.permit(tx.ctx, worker.User(), &result)
 	}
 	if err != nil {
 		h.reportDeclined(err)
@@ -114,7 +114,7 @@ func (h *hostedHandler) runOnWorker(tx *Tx, s offloadSource, worker *dispatch.Wo
 	return result, true
 }
 
-// permit returns an error unless a worker's user may do all that its run has done. who is nil in an open grid.
+// permit returns an error unless a worker's user may do all that its run has done. who is nil if the grid is not secured.
 func (h *hostedHandler) permit(ctx context.Context, who *access.Who, result *workerrun.Result) error {
 	state := h.g.unguarded.State()
 	for i := range result.Ops {

@@ -154,7 +154,7 @@ func (w *waitingKeys) due(marks map[space.PartitionID]space.Position, now time.T
 	return keys
 }
 
-// block records why a key cannot get its row for now.
+// block records the obstacle that keeps an entry from getting its row.
 func (w *waitingKeys) block(key string, o obstacle, now time.Time) {
 	switch k := w.keys[key]; {
 	case k == nil:

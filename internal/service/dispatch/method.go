@@ -103,8 +103,8 @@ func (m *Method) Reserve(contended bool) *Worker {
 	return &Worker{m: m, unit: u, target: t, link: t.link.responsive}
 }
 
-// Who returns the worker's user, which is nil in an open grid.
-func (w *Worker) Who() *access.Who { return w.target.link.who }
+// User returns the user that the worker's connection has authenticated as, or nil if the grid is not secured.
+func (w *Worker) User() *access.Who { return w.target.link.who }
 
 // Run sends a run to the worker and frees the slot. It blocks until the worker answers, fails or falls silent, and
 // reports whether there is a result. Of ctx it uses only the deadline and the trace.

@@ -200,7 +200,8 @@ func decideRetry(out *rpc.Outcome, sub *rpc.Submission, stamp space.Time) retryD
 		v.final = true
 		return v
 	}
-	if v.locked = code == space.CodeLocked; !v.deduplicated {
+	v.locked = code == space.CodeLocked
+	if !v.deduplicated {
 		failed := failedOp(sub, r.Failed)
 		v.met, v.metSpace = keyOfOp(&failed), failed.Space
 	}

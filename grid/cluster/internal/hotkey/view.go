@@ -93,7 +93,8 @@ func (v *View) Get(id space.ID, key []byte) (space.Entry, space.Code) {
 // [space.CodeUnprepared].
 func (v *View) GetIn(in space.PartitionID, id space.ID, key []byte) (space.Entry, space.Code) {
 	if at := v.overlay.get(id, key); at != nil {
-		if v.sawOverlay = true; !at.present {
+		v.sawOverlay = true
+		if !at.present {
 			return space.Entry{}, space.CodeNotFound
 		}
 		v.sawOverlayValue = true
