@@ -89,6 +89,13 @@ const (
 	// LevelTables lets the entries of a table that the grid owns get back what the database has made of their rows.
 	LevelTables Level = 19
 
+	// LevelGroups lets a grid keep as few raft groups as spread its data, and lets a call of a handler commit across
+	// groups under its caller's identity.
+	LevelGroups Level = 20
+
+	// LevelSharedTables lets a reader follow a table that the grid writes, and lets SQL write such a table too.
+	LevelSharedTables Level = 21
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelTables
+	NewestLevel = LevelSharedTables
 )
