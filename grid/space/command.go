@@ -147,7 +147,7 @@ const (
 	FlagUncounted                     // OpNack: the claim does not count as an attempt
 	FlagCommit                        // OpDecide, OpFinish: the outcome is commit, otherwise abort; OpPrepare: commit at once, with the other participants in Value
 	FlagSettled                       // OpDecide: every participant has finished the commit; kept for Lease after its time. OpPrepare: the commit of a handler call, which leaves no outcome
-	FlagConfirm                       // with Wait, from LevelAtomic on: an entry that comes later is only held, until the command is repeated
+	FlagConfirm                       // with Wait, from LevelAtomic on: an entry that comes later is only held, until the command is repeated. OpPrepare, from LevelGroups on: the decision of a transaction across groups
 )
 
 // Forever as a lease asks for a lease without end, also in a space whose

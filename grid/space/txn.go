@@ -215,7 +215,9 @@ func (p *Partition) applyTxn(c *Command) Reply {
 	}
 	if code == OK {
 		r := p.reply(OK)
-		r.Results = p.prep.results
+		if r.Results = p.prep.results; o.Code == OpPrepare && p.decidesAcross(o) && p.isCall(c) {
+			r.Seq = 0 // as in answerParts
+		}
 		return r
 	}
 	p.prep.abort(len(c.Ops), failed, code)

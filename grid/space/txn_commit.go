@@ -31,13 +31,12 @@ func (p *Partition) commitsAtOnce(o *Op) bool {
 // failed. CodeUnprepared means that the transaction was aborted before its commit arrived.
 func (p *Partition) commitTxn(c *Command) (Code, int) {
 	o := &c.Ops[0]
-	d := decoder{b: o.Value}
-	var others []PartitionID
-	if len(o.Value) > 0 {
-		others = d.partitions()
-	}
-	if c.Session == 0 || !d.done() {
+	others, ok := p.participantsOf(o)
+	if c.Session == 0 || !ok {
 		return CodeInvalid, 0
+	}
+	if p.decidesAcross(o) {
+		p.dropSettled(o)
 	}
 	if len(others) > 0 {
 		if code := p.mayCommit(o); code != OK {

@@ -93,7 +93,7 @@ func (c *Command) validateParts() error {
 		return invalid
 	}
 	call := c.Ops[0].Flags&FlagSettled != 0
-	if _, ok := decodeSettled(c.Ops[0].Value, make([]TxnID, 0, MaxSettled)); !ok || !c.partsDiffer(call) {
+	if _, ok := decodeDecision(c.Ops[0].Value, c.Ops[0].decidesAcross(), make([]TxnID, 0, MaxSettled)); !ok || !c.partsDiffer(call) {
 		return invalid
 	}
 	for i := 1; i < len(c.Ops); i++ {
@@ -134,14 +134,6 @@ func AppendSettled(dst []byte, settled []TxnID) []byte {
 		dst = appendTxnID(dst, id)
 	}
 	return dst
-}
-
-func decodeSettled(b []byte, dst []TxnID) (settled []TxnID, ok bool) {
-	d := decoder{b: b}
-	for len(d.b) > 0 && !d.failed && len(dst) < MaxSettled {
-		dst = append(dst, d.txnID())
-	}
-	return dst, d.done()
 }
 
 // Participant is one partition of a one-phase commit.
@@ -200,8 +192,10 @@ func (f *partFailure) stale() bool {
 // call a stale read goes first, because a write that is refused must not hide that the handler has to run again.
 func validateParticipants(c *Command, to []Participant) (first partFailure) {
 	call := to[0].Partition.isCall(c)
-	if !call {
-		first.code = to[0].Partition.mayCommit(&Op{Txn: c.Ops[0].Txn, Target: uint64(c.Deadline)})
+	if home := to[0].Partition; home.decidesAcross(&c.Ops[0]) {
+		first.code = home.mayCommit(&c.Ops[0])
+	} else if !call {
+		first.code = home.mayCommit(&Op{Txn: c.Ops[0].Txn, Target: uint64(c.Deadline)})
 	}
 	start, returned := 0, 0
 	for i := range to {
@@ -240,13 +234,7 @@ func (p *Partition) openHome(now Time, c *Command) (reply []byte) {
 	p.begin(now)
 	p.setCommit(c)
 	if reply = p.identify(c); reply == nil {
-		settled, _ := decodeSettled(c.Ops[0].Value, make([]TxnID, 0, MaxSettled))
-		for _, id := range settled {
-			if x, ok := p.txns.outcomes.get(id); ok && x.commit && !x.open {
-				p.txns.ends.Delete(id.at(x.until))
-				p.txns.outcomes.remove(id)
-			}
-		}
+		p.dropSettled(&c.Ops[0])
 	}
 	p.busy.Add(1)
 	p.catchUp()
@@ -279,10 +267,13 @@ func (x *Participant) validate(part *Command) partFailure {
 }
 
 func (p *Partition) recordCommit(c *Command) {
-	if p.isCall(c) {
-		return
+	switch o := &c.Ops[0]; {
+	case p.decidesAcross(o):
+		participants, _ := p.participantsOf(o)
+		p.setOutcome(o.Txn, outcome{commit: true, open: true, until: Time(o.Target), participants: participants})
+	case !p.isCall(c):
+		p.setOutcome(o.Txn, outcome{commit: true, until: c.Deadline.Add(outcomeStays)})
 	}
-	p.setOutcome(c.Ops[0].Txn, outcome{commit: true, until: c.Deadline.Add(outcomeStays)})
 }
 
 // installParts installs validated parts. Readers take no lock, so every partition is marked before the first

@@ -34,6 +34,9 @@ type Coordinator struct {
 	number atomic.Uint64 // of the last transaction
 	recent atomic.Int64  // a decaying maximum of the time from prepare to decision, in nanoseconds
 
+	inProgress atomic.Int32 // transactions across groups
+	unsettled  unsettledTxns
+
 	mu struct {
 		sync.Mutex
 		cleanups []txnCleanup
@@ -120,6 +123,7 @@ func (t *Coordinator) close() {
 	t.mu.cleanups = nil
 	t.mu.Unlock()
 	t.cancel()
+	t.unsettled.stop()
 	t.wg.Wait()
 }
 

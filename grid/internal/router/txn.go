@@ -55,6 +55,16 @@ func (ref *TxnRef) historyOf(p space.PartitionID) (h space.History) {
 	return h
 }
 
+// of returns the reference with only the partitions of some parts.
+func (ref *TxnRef) of(parts []*TxnPart) TxnRef {
+	some := *ref
+	some.Partitions, some.Histories = make([]space.PartitionID, len(parts)), make([]space.History, len(parts))
+	for i, p := range parts {
+		some.Partitions[i], some.Histories[i] = p.Partition, ref.historyOf(p.Partition)
+	}
+	return some
+}
+
 // TxnUnknownError is returned when the outcome of a transaction could not be determined in time, or
 // when it has committed but is not yet applied in all partitions. It matches ErrIndeterminate. Use
 // [Router.TxnStatus] to get the outcome.
@@ -88,7 +98,7 @@ var ErrTxnForgotten = errors.New("cluster: the outcome of the transaction is no 
 //   - A *[TxnUnknownError].
 //
 // Parts that share a raft group are one command. Others use two-phase commit, with the first part's partition
-// as the home: the others are prepared concurrently, the home commits its part together with the
+// as the home: the parts of other groups are prepared concurrently, the home's group commits its parts together with the
 // decision, and the others are finished concurrently. If the caller's process dies in between, the
 // partition leaders commit or abort the transaction.
 func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
@@ -111,30 +121,40 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	if err != nil {
 		return err
 	}
-	decide := r.txns.decideLast
-	if r.State().Level < space.LevelSnapshots {
+	decide := r.txns.decideInGroup
+	if level := r.State().Level; level < space.LevelSnapshots {
 		decide = r.txns.decideApart
+	} else if level < space.LevelGroups {
+		decide = r.txns.decideLast
 	}
+	r.txns.inProgress.Add(1)
+	defer r.txns.inProgress.Add(-1)
 	prepared, err := decide(ctx, ref, parts)
+	return r.txns.conclude(ctx, ref, prepared, err)
+}
+
+// conclude is the second phase of a transaction whose decision has returned decided. prepared has the participants
+// that may be prepared. The result is that of [Router.Transact].
+func (t *Coordinator) conclude(ctx context.Context, ref, prepared TxnRef, decided error) error {
 	switch {
-	case errors.Is(err, rpc.ErrIndeterminate):
-		r.txns.Later(ref, AskLeft)
-		return &TxnUnknownError{ref, err}
-	case err != nil:
+	case errors.Is(decided, rpc.ErrIndeterminate):
+		t.Later(ref, AskLeft)
+		return &TxnUnknownError{ref, decided}
+	case decided != nil:
 		// Only this coordinator could commit, and it has not, so it is safe to abort without the home.
 		// Participants that the abort does not reach ask the home themselves.
-		r.txns.GiveUp(ctx, prepared)
-		return err
+		t.GiveUp(ctx, prepared)
+		return decided
 	}
-	err = r.txns.Finish(ctx, prepared, true)
+	err := t.Finish(ctx, prepared, true)
 	if errors.Is(err, ErrBegunAnew) {
 		return &TxnUnknownError{ref, fmt.Errorf("it was committed, and may be lost where it was not in force yet: %w", err)}
 	}
 	if err != nil {
-		r.txns.Later(ref, CommitLeft)
+		t.Later(ref, CommitLeft)
 		return &TxnUnknownError{ref, fmt.Errorf("it is committed and will be in force everywhere shortly: %w", err)}
 	}
-	r.txns.Later(ref, SettleLeft)
+	t.settle(ref)
 	return nil
 }
 

@@ -72,15 +72,28 @@ func (t *Coordinator) commitAtHome(ctx context.Context, c *Call, first space.Op,
 // decideLast prepares all parts but the first, and then commits that one in the home partition together
 // with the decision (the last-agent optimization). It returns the participants that are left to finish.
 func (t *Coordinator) decideLast(ctx context.Context, ref TxnRef, parts []*TxnPart) (prepared TxnRef, err error) {
-	began, recent := time.Now(), time.Duration(t.recent.Load())
-	defer func() { t.recent.Store(int64(max(time.Since(began), recent-recent/durationDecay))) }()
-	prepared = ref
-	prepared.Partitions, prepared.Histories = ref.Partitions[1:], ref.Histories[1:]
-	if err := t.prepare(ctx, ref, parts[1:], min(max(leaseFactor*recent, minPrepareLease), TxnTime)); err != nil {
-		return prepared, err
+	return t.decideAfter(ctx, ref, ref.of(parts[1:]), parts[1:], parts[0])
+}
+
+// decideAfter is decideLast if only some of the participants are yet to be prepared.
+func (t *Coordinator) decideAfter(ctx context.Context, ref, participants TxnRef, unprepared []*TxnPart, home *TxnPart) (TxnRef, error) {
+	defer t.observe(time.Now())
+	if err := t.prepare(ctx, ref, unprepared, t.prepareLease()); err != nil {
+		return participants, err
 	}
-	first := space.Op{Txn: ref.ID, Home: ref.Home, Target: uint64(ref.Until), Value: space.AppendPartitions(nil, prepared.Partitions)}
-	return prepared, t.commitAtHome(ctx, &Call{Partition: ref.Home, in: ref.Histories[0]}, first, parts[0])
+	first := space.Op{Txn: ref.ID, Home: ref.Home, Target: uint64(ref.Until), Value: space.AppendPartitions(nil, participants.Partitions)}
+	return participants, t.commitAtHome(ctx, &Call{Partition: ref.Home, in: ref.Histories[0]}, first, home)
+}
+
+// prepareLease returns how long participants wait for the outcome.
+func (t *Coordinator) prepareLease() time.Duration {
+	return min(max(leaseFactor*time.Duration(t.recent.Load()), minPrepareLease), TxnTime)
+}
+
+// observe records the time from a transaction's prepare to its decision, which has just ended.
+func (t *Coordinator) observe(began time.Time) {
+	recent := time.Duration(t.recent.Load())
+	t.recent.Store(int64(max(time.Since(began), recent-recent/durationDecay)))
 }
 
 // decideApart prepares all parts, and then records the decision with a command of its own. It is for

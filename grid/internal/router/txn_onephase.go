@@ -25,13 +25,20 @@ func (t *Coordinator) commitInGroup(ctx context.Context, parts []*TxnPart) (done
 	} else {
 		home.addCommitted(settled...) // the command may not have reached the partition
 	}
-	switch {
-	case errors.Is(err, rpc.ErrIndeterminate):
+	if errors.Is(err, rpc.ErrIndeterminate) {
 		ref := TxnRef{ID: id, Home: c.Partition, Until: c.id.deadline, Histories: []space.History{c.id.history}}
 		for _, p := range parts {
 			ref.Partitions = append(ref.Partitions, p.Partition)
 		}
 		return true, &TxnUnknownError{ref, err}
+	}
+	return onePhaseResult(c, parts)
+}
+
+// onePhaseResult gives the parts of a one-phase commit their results, unless its outcome is unknown. If done is false,
+// the command has had no effect, and the parts need a command each.
+func onePhaseResult(c *Call, parts []*TxnPart) (done bool, err error) {
+	switch err = Failure(c); {
 	case errors.Is(c.Err, space.ErrTooLarge), errors.Is(err, errUnprepared):
 		return false, nil
 	case c.Err == nil && len(c.Reply.Results) == len(c.Ops):

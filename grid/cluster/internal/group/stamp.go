@@ -63,7 +63,7 @@ func (s *OrderedSpaces) need(c *space.Command) stampNeed {
 	case first.Code >= space.OpEpoch && first.Code != space.OpMerge:
 		return noStamp
 	case first.Flags&space.FlagCommit == 0:
-	case first.Code == space.OpFinish, first.Code == space.OpPrepare && len(c.Parts) == 0 && len(first.Value) > 0:
+	case first.Code == space.OpFinish, first.Code == space.OpPrepare && (first.Flags&space.FlagConfirm != 0 || len(c.Parts) == 0 && len(first.Value) > 0):
 		return freshStamp // of a two-phase commit, whose other parts are not known here
 	}
 	for i := range c.Ops {

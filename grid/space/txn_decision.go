@@ -1,0 +1,64 @@
+package space
+
+// From LevelGroups on, the last agent of two-phase commit is the home's whole group. Its command is a one-phase commit,
+// or a commit in one partition, whose OpPrepare has FlagConfirm. It validates and installs the parts of that group, and
+// records an outcome for the participants in other groups.
+//
+// The Value of that OpPrepare lists those participants, and then earlier transactions of the same home that have
+// finished everywhere. Their records are dropped, which saves each of them a command. Whoever asks for such a
+// transaction later is told to abort, and has nothing left to abort.
+
+// decision is the Value of the OpPrepare of a commit.
+type decision struct {
+	participants []PartitionID // that are prepared, and wait for the outcome
+	settled      []TxnID
+}
+
+// decidesAcross reports whether an OpPrepare is the decision of a transaction across groups.
+func (o *Op) decidesAcross() bool {
+	return o.Flags&(FlagCommit|FlagConfirm) == FlagCommit|FlagConfirm
+}
+
+// decodeDecision decodes the Value of a one-phase commit or of a decision across groups. settled is scratch memory.
+func decodeDecision(b []byte, across bool, settled []TxnID) (x decision, ok bool) {
+	d := decoder{b: b}
+	if across {
+		x.participants = d.partitions()
+	}
+	for len(d.b) > 0 && !d.failed && len(settled) < MaxSettled {
+		settled = append(settled, d.txnID())
+	}
+	x.settled = settled
+	return x, d.done() && across == (len(x.participants) > 0)
+}
+
+// decidesAcross is Op.decidesAcross at the partition's level.
+func (p *Partition) decidesAcross(o *Op) bool { return o.decidesAcross() && p.Level() >= LevelGroups }
+
+// dropSettled drops the outcomes of the transactions that a commit names as settled. Only a decision across groups may
+// name one that has participants.
+func (p *Partition) dropSettled(o *Op) {
+	across := p.decidesAcross(o)
+	d, _ := decodeDecision(o.Value, across, make([]TxnID, 0, MaxSettled))
+	for _, id := range d.settled {
+		if x, ok := p.txns.outcomes.get(id); ok && x.commit && (across || !x.open) {
+			p.txns.times(&x).Delete(id.at(x.until))
+			p.txns.outcomes.remove(id)
+		}
+	}
+}
+
+// participantsOf returns the participants of a decision across groups, or of a commit in one partition. It returns false
+// if the operation is malformed.
+func (p *Partition) participantsOf(o *Op) ([]PartitionID, bool) {
+	if p.decidesAcross(o) {
+		x, ok := decodeDecision(o.Value, true, make([]TxnID, 0, MaxSettled))
+		return x.participants, ok
+	}
+	if len(o.Value) == 0 {
+		return nil, true
+	}
+	d := decoder{b: o.Value}
+	ids := d.partitions()
+	return ids, d.done()
+}
