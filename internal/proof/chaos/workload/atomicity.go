@@ -36,7 +36,8 @@ const (
 	orderPrefix = "{order"
 	// queuePrefix begins the key of a generation's queue, which is a Redis list with a hash tag of its own.
 	queuePrefix = "{queue"
-	recordField = "list"
+	// A record has its list in recordField, and its key in nameField.
+	recordField, nameField = "list", "name"
 )
 
 // requestKind is one way to send reads and appends to the grid.
@@ -90,6 +91,8 @@ func requestKinds() []requestKind {
 		{name: "call-across", weight: 1, level: space.LevelSnapshots, draw: drawAcrossPartitions, byGo: listProgram{Across: true}.call},
 		{name: "call-across-guarded", weight: 1, level: space.LevelSnapshots, draw: drawGuardedAcross, byGo: listProgram{Across: true, Guarded: true}.call},
 		{name: "call-across-guarded-once", weight: 1, level: space.LevelSnapshots, draw: drawGuardedAcross, byGo: listProgram{Across: true, Guarded: true}.callTwice},
+		{name: "call-ordered", weight: 1, level: space.LevelMethods, draw: onRecords(drawGuardedAcross), byGo: listProgram{Across: true, Ordered: true}.call},
+		{name: "call-ordered-own-writes", weight: 1, level: space.LevelMethods, draw: onRecords(drawAcrossPartitions), byGo: listProgram{Across: true, Ordered: true}.call},
 	}
 }
 

@@ -56,6 +56,8 @@ func Host(g *grid.Grid) error {
 type listProgram struct {
 	Steps   []ListStep `json:"steps"`
 	Guarded bool       `json:"guarded,omitempty"`
+	// Ordered reads records by a query with an order and a limit. Its calls are routed by a key that they do not use.
+	Ordered bool `json:"ordered,omitempty"`
 	// Across selects the handler that may use any partition.
 	Across bool `json:"-"`
 }
@@ -66,7 +68,7 @@ func (p listProgram) run(ctx context.Context, tx *grid.Tx, afterFirst time.Durat
 	total := 0
 	for i := range steps {
 		s := &steps[i]
-		value, err := runStep(tx, s)
+		value, err := p.runStep(tx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -88,15 +90,17 @@ func (p listProgram) run(ctx context.Context, tx *grid.Tx, afterFirst time.Durat
 }
 
 // runStep executes one step and returns its list as it is afterwards.
-func runStep(tx *grid.Tx, s *ListStep) (list string, err error) {
+func (p listProgram) runStep(tx *grid.Tx, s *ListStep) (list string, err error) {
 	var e grid.Entry
 	switch {
 	case s.Append != 0 && strings.HasPrefix(s.Key, orderPrefix): // a blind write of a new list
 	case s.Append != 0 && isRecord(s.Key):
-		if e, err = tx.Change(grid.DefaultSpace, []byte(s.Key), grid.Append(recordField, encodeElement(s.Append)), grid.OrCreate()); err != nil {
+		if e, err = tx.Change(grid.DefaultSpace, []byte(s.Key), appendToRecord(s)...); err != nil {
 			return "", err
 		}
 		return listOf(e)
+	case p.Ordered && isRecord(s.Key):
+		return queryRecord(tx, s.Key)
 	default:
 		if e, err = tx.Read(grid.DefaultSpace, []byte(s.Key)); err == nil {
 			list, err = listOf(e)
@@ -112,6 +116,22 @@ func runStep(tx *grid.Tx, s *ListStep) (list string, err error) {
 	return list, tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(s.Key), Value: []byte(list), Kind: grid.Bytes})
 }
 
+// appendToRecord returns the mutations of a step that appends to a record.
+func appendToRecord(s *ListStep) []grid.ChangePart {
+	return []grid.ChangePart{grid.Append(recordField, encodeElement(s.Append)), grid.Set(nameField, s.Key), grid.OrCreate()}
+}
+
+// queryRecord reads a record as the first of those from its name on, in all partitions. If that is another one, only the
+// validation of the query keeps the record from having been created meanwhile.
+func queryRecord(tx *grid.Tx, key string) (list string, err error) {
+	from := grid.Where(nameField+" >= ?", key)
+	found, err := tx.QueryWith(grid.DefaultSpace, from, grid.QueryOptions{OrderBy: nameField, Limit: 1, AllowScan: true})
+	if err != nil || len(found) == 0 || string(found[0].Key) != key {
+		return "", err
+	}
+	return listOf(found[0])
+}
+
 // listOf returns the list in a string or a record.
 func listOf(e grid.Entry) (string, error) {
 	if e.Kind == grid.Bytes {
@@ -125,7 +145,7 @@ func listOf(e grid.Entry) (string, error) {
 // changeRecord appends to a record with a plain write.
 func changeRecord(ctx context.Context, g *grid.Grid, op *Op) error {
 	return answerSteps(op, func(_ int, s *ListStep) error {
-		changed, err := g.Change(ctx, grid.DefaultSpace, s.Key, grid.Append(recordField, encodeElement(s.Append)), grid.OrCreate())
+		changed, err := g.Change(ctx, grid.DefaultSpace, s.Key, appendToRecord(s)...)
 		if err != nil {
 			return err
 		}
@@ -238,6 +258,9 @@ func (p listProgram) callWithID(ctx context.Context, g *grid.Grid, id string, op
 	handler, key := listHandlerName, []byte(op.Steps[0].Key)
 	if p.Across {
 		handler = acrossHandlerName
+	}
+	if p.Ordered {
+		key = []byte(strings.Trim(hashTag(op.Steps[0].Key), "{}") + "-elsewhere")
 	}
 	var response []byte
 	if id == "" {
