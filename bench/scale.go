@@ -43,6 +43,8 @@ type ScaleConfig struct {
 	Groups int
 	// Items is the number of stock entries; default 65,536. With 1, all callers want the same item.
 	Items int
+	// DrawIDs makes the method draw the id of each order, instead of taking the caller's.
+	DrawIDs bool
 	// Work is the processor time for which the method computes; default none.
 	Work time.Duration
 	// Procs is GOMAXPROCS of every process, including this one while Scale runs; default 1.
@@ -156,6 +158,9 @@ func (c ScaleConfig) describe(report *Report, hashes int) {
 	report.notef("scale: after every run, the stock of each item was verified against the orders, and the orders against the acknowledged sales")
 	if c.Groups > 0 {
 		report.notef("scale: the number of raft groups is set to %d", c.Groups)
+	}
+	if c.DrawIDs {
+		report.notef("scale: the method draws the id of each order")
 	}
 	if c.Quota > 0 {
 		report.notef("scale: each member and worker may use %v cores, and the caller has no quota", c.Quota)

@@ -280,6 +280,9 @@ func (g *saleGrid) sell(ctx context.Context, l Load) (*scaleRun, error) {
 }
 
 func (g *saleGrid) sellOne(ctx context.Context, items []int, order string) error {
+	if g.cfg.DrawIDs {
+		order = ""
+	}
 	pid, err := saleunit.Sell.Call(ctx, g.client, saleunit.Request{Item: int64(items[0]), Order: order, Hashes: g.hashes})
 	if err != nil {
 		return err

@@ -164,7 +164,7 @@ type txQuery struct {
 // On a member, f reads that member's replicas, which may be stale like any other read that the commit
 // validates. A transaction whose partitions share a raft group commits with one request and one log entry.
 // Across groups it uses two-phase commit, which takes two more raft rounds: it is prepared in the other
-// partitions, committed in the partition of its first write, and finished in the others.
+// groups, committed in the group of its first write, and finished in the others. Keys from [Tx.NewUUID] avoid that.
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	options := hosting.OptionsOf(ctx)
 	if options.Txn != nil && options.Txn.Steps > 0 {

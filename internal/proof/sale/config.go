@@ -1,8 +1,16 @@
 package sale
 
-import "github.com/spacegrid/spacegrid/processingunit"
+import (
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
 
-// config returns the unit's settings. To build against an older release, remove those that it lacks.
+// This file has what older releases lack. To build against one, replace that.
+
+// config returns the unit's settings.
 func config() processingunit.Config {
 	return processingunit.Config{MethodsOnWorkers: true}
 }
+
+// drawID returns the id of an order whose request has none.
+func drawID(tx *grid.Tx) string { return tx.NewUUID() }

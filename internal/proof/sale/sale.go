@@ -31,7 +31,7 @@ type Order struct {
 // Request buys one of an item.
 type Request struct {
 	Item  int64  `grid:"item,routing"`
-	Order string `grid:"order"`
+	Order string `grid:"order"` // if it is empty, the method draws an id
 	// Hashes is the argument of Compute. The caller calibrates it, so that all processes and builds do the same work.
 	Hashes int `grid:"hashes"`
 }
@@ -54,6 +54,9 @@ func Unit() *processingunit.Unit {
 		s.Remaining--
 		if err := stock.In(tx).Write(s); err != nil {
 			return 0, err
+		}
+		if r.Order == "" {
+			r.Order = drawID(tx)
 		}
 		return pid, orders.In(tx).Write(Order{ID: r.Order, Item: r.Item})
 	})

@@ -57,6 +57,7 @@ or worker, which models a core for each process. It needs Linux.`,
 	p.DurationVar(&cfg.Work, "work", 200*time.Microsecond, "processor time for which the method computes; may be 0")
 	p.IntVar(&cfg.Items, "items", 65_536, "stock entries, from which each sale draws one")
 	p.BoolVar(&hot, "hot", false, "all callers buy the same item")
+	p.BoolVar(&cfg.DrawIDs, "draw-ids", false, "the method draws the id of each order, instead of taking the caller's")
 	p.IntVar(&cfg.Procs, "gomaxprocs", 1, "GOMAXPROCS of the members, the workers and the caller")
 	p.Float64Var(&cfg.Quota, "quota", 0, "cores for each member and worker, such as 0.15; 0 is no quota")
 	p.StringVar(&cfg.Against, "against", "", "another build for the members and workers, measured in alternating pairs with this one")

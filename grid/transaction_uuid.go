@@ -1,0 +1,56 @@
+package grid
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// NewUUID returns a random UUID (version 4, in lower case) for the key of a new entry. It is an ordinary UUID, but chosen
+// so that the entry is stored on the same members as the request's key or, in [Grid.Transact], the first entry that the
+// transaction has used. A commit that involves no other members takes one round instead of three. Each run of a
+// transaction gets other UUIDs. NewUUID does not block.
+func (tx *Tx) NewUUID() string {
+	state, home := tx.homeGroup()
+	for {
+		id := drawUUID()
+		if state == nil || state.Table[space.PartitionOf(id[:], len(state.Table))] == home {
+			return string(id[:])
+		}
+	}
+}
+
+// homeGroup returns the group in which the transaction would best insert an entry. The state is nil if any will do.
+func (tx *Tx) homeGroup() (*control.State, control.GroupID) {
+	var g *Grid
+	if s := tx.source.asGrid(); s != nil {
+		g = s.g
+	} else if s, ok := tx.source.(*groupSource); ok {
+		g = s.member
+	}
+	if g == nil {
+		return nil, 0
+	}
+	switch state := g.unguarded.State(); {
+	case len(state.Groups) < 2:
+	case tx.handler != nil:
+		return state, state.Table[tx.handler.call.Partition]
+	case len(tx.order) > 0:
+		return state, state.Table[tx.order[0].partition]
+	}
+	return nil, 0
+}
+
+// drawUUID returns the text of a UUID of version 4 (RFC 9562).
+func drawUUID() (text [36]byte) {
+	var b [16]byte
+	rand.Read(b[:])
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	out := hex.AppendEncode(text[:0], b[:4])
+	for _, part := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
+		out = hex.AppendEncode(append(out, '-'), part)
+	}
+	return text
+}
