@@ -105,7 +105,7 @@ func (g *Grid) hostHandler(unit, name string, h Handler) *hostedHandler {
 		hosted.Bounds = b.Bounds()
 	}
 	if _, confined := h.(scatter.Handler); !confined {
-		hosted.route = new(groupRoute)
+		hosted.route = new(handlerRoute)
 	}
 	if hosted.Workers != nil {
 		hosted.offload = &methodOffload{method: hosted.Workers.Method(g.host.Dispatcher(), name)}
@@ -151,7 +151,7 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
 	ops, err := handler.invoke(ctx, call, view)
-	handler.route.count(err)
+	handler.route.countInGroup(err)
 	markWritten(ops)
 	return ops, err
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
-// A call that is not one command of its group runs in Transact, on the member that leads the partition of its routing
-// key. All callers of a hot key therefore share that member's queue and its batches. That applies to a call that uses
-// several groups, to a retry, and below LevelMethods to every call of a method that was added with HandleAcross.
+// A call that can use neither its group's memory nor the router alone (handler_routed.go) runs in Transact, on the member
+// that leads the partition of its routing key. All callers of a hot key therefore share that member's queue and its
+// batches. That applies to a contended call that uses several groups, to a retry, and below LevelMethods to every call of
+// a method that was added with HandleAcross.
 //
 // The commit is not one command of that partition, whose session table could recognize a retry. So every
 // call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
@@ -34,36 +35,6 @@ const (
 	recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
 )
 
-// A handler starts in Transact while more than a fifth of its runs meet another group, because each of those is wasted.
-// Every probeEvery-th call still tries its group, so that the handler returns there when the groups have merged.
-const (
-	otherGroupWeight = 4
-	maxOtherGroup    = 64
-	probeEvery       = 32
-)
-
-// groupRoute predicts whether a handler's next call stays in the group of its routing key.
-type groupRoute struct {
-	// otherGroup is a saturating counter: it rises with each run that meets another group, and falls with the others.
-	otherGroup atomic.Int32
-	skipped    atomic.Uint32
-}
-
-// count records the error of a run in the group. r may be nil.
-func (r *groupRoute) count(err error) {
-	switch {
-	case r == nil:
-	case err != nil && errors.Is(err, rpc.ErrOtherGroup):
-		r.otherGroup.Store(min(r.otherGroup.Load()+otherGroupWeight, maxOtherGroup))
-	case r.otherGroup.Load() > 0:
-		r.otherGroup.Add(-1)
-	}
-}
-
-func (r *groupRoute) skipsGroup() bool {
-	return r.otherGroup.Load() >= maxOtherGroup/2 && r.skipped.Add(1)%probeEvery != 0
-}
-
 // needsTransact reports whether a call must not commit as a command of its group. From LevelMethods on that holds for a
 // retry: an earlier attempt may have run in Transact, where only the deduplication record tells.
 func (h *hostedHandler) needsTransact(call *cluster.Invocation, level space.Level) bool {
@@ -73,10 +44,10 @@ func (h *hostedHandler) needsTransact(call *cluster.Invocation, level space.Leve
 	return call.Repeat && h.route != nil
 }
 
-// Across reports whether a call whose home has the given level runs in Transact from the start.
+// Across reports whether a call whose home has the given level skips the memory of its group.
 func (h *handlerRegistry) Across(call *cluster.Invocation, level space.Level) bool {
 	handler := h.find(call)
-	return handler != nil && (handler.needsTransact(call, level) || handler.route != nil && handler.route.skipsGroup())
+	return handler != nil && (handler.needsTransact(call, level) || handler.route != nil && handler.route.group.skips())
 }
 
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
@@ -173,7 +144,7 @@ func (x *acrossCall) run(s *gridSource) error {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}
-	x.record.Response, err = x.attempt(s)
+	x.record.Response, err = x.handler.executeTraced(s, x.trace, x.abandon)
 	switch {
 	case tx.broken != nil:
 		return tx.broken
@@ -202,16 +173,16 @@ func (x *acrossCall) run(s *gridSource) error {
 	return tx.Write(answerSpace, Entry{Key: key, Value: value, Kind: Fields, Lease: x.keep})
 }
 
-// attempt runs the handler once.
-func (x *acrossCall) attempt(s *gridSource) ([]byte, error) {
+// executeTraced is execute with a span for the run.
+func (h *hostedHandler) executeTraced(s *gridSource, trace *tracing.Call, abandon func(error)) ([]byte, error) {
 	tx := &s.tx
 	outer, errorType := tx.ctx, ""
-	tx.ctx = x.trace.BeginAttempt(outer)
-	response, err := x.handler.execute(tx, s, x.abandon)
+	tx.ctx = trace.BeginAttempt(outer)
+	response, err := h.execute(tx, s, abandon)
 	if tx.ctx = outer; err != nil {
 		errorType = tracing.HandlerError
 	}
-	x.trace.EndAttempt(errorType)
+	trace.EndAttempt(errorType)
 	return response, err
 }
 

@@ -75,11 +75,20 @@ func (h *hostedHandler) invokeOnce(s *groupSource) ([]space.Op, error) {
 	if err != nil && !a.refuse(err) {
 		return a.appendTo(s.ops), nil
 	}
-	value, err := Marshal(&a)
+	ops, err := h.remember(s.ops, s.run.call, def.ID, key, &a)
 	if err != nil {
 		return nil, err
 	}
-	return a.appendTo(append(s.ops, space.Op{Code: space.OpWrite, Home: s.run.call.Partition, Space: def.ID, Key: key, Value: value, Kind: Fields, Lease: h.Remember})), nil
+	return a.appendTo(ops), nil
+}
+
+// remember appends the write of a call's deduplication record.
+func (h *hostedHandler) remember(ops []space.Op, call *cluster.Invocation, answers space.ID, key []byte, a *dedupRecord) ([]space.Op, error) {
+	value, err := Marshal(a)
+	if err != nil {
+		return nil, err
+	}
+	return append(ops, space.Op{Code: space.OpWrite, Home: call.Partition, Space: answers, Key: key, Value: value, Kind: Fields, Lease: h.Remember}), nil
 }
 
 // recall reads the deduplication record of a call. If there is none, it returns the start of a new one.

@@ -56,7 +56,7 @@ type hostedHandler struct {
 	task *hosting.Task
 	g    *Grid
 	// route is nil for a handler that is confined to one partition at every level.
-	route *groupRoute
+	route *handlerRoute
 	// offload is nil unless workers may run the handler.
 	offload *methodOffload
 }
@@ -136,7 +136,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 	begun := h.task.Begin()
 	response, err = h.serve(tx)
 	late := limit != nil && !limit.Stop()
-	h.task.End(begun, late)
+	h.route.countRun(h.task.End(begun, late))
 	refusal, refused := errors.AsType[*HandlerError](err)
 	switch {
 	case late:

@@ -11,7 +11,7 @@ import (
 // txSource is where a run of a transaction reads, and where it commits. A Tx buffers the read set and the writes, and
 // leaves everything that depends on the place of the run to its source.
 //
-//   - gridSource is a run of Transact, also for a handler across groups. It reads and commits through the router.
+//   - gridSource is a run of Transact, and of a handler outside the memory of its group. It reads and commits through the router.
 //   - snapshotSource extends that for the retry of a reader, which reads a snapshot of the grid.
 //   - stepSource extends it for a step of a port's pipeline, which reads from its parent and commits into it.
 //   - workerSource extends it for a method's run on a worker, whose member commits it.

@@ -15,8 +15,8 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// cartRuns counts the runs of the handlers of carts on each of three members.
-type cartRuns [3]atomic.Int64
+// cartRuns counts the runs of the handlers of carts on each member.
+type cartRuns [7]atomic.Int64
 
 func (runs *cartRuns) deploy(t *testing.T, c *gridtest.Cluster, members ...int) {
 	t.Helper()
@@ -35,7 +35,12 @@ func (runs *cartRuns) deploy(t *testing.T, c *gridtest.Cluster, members ...int) 
 	}
 }
 
-func (runs *cartRuns) sum() int64 { return runs[0].Load() + runs[1].Load() + runs[2].Load() }
+func (runs *cartRuns) sum() (n int64) {
+	for i := range runs {
+		n += runs[i].Load()
+	}
+	return n
+}
 
 const cartCallers, cartsEach = 24, 10
 
@@ -75,7 +80,7 @@ func TestFollowersRunHandlers(t *testing.T) {
 			runs.deploy(t, c, 0, 1, 2)
 			fillCarts(t, c.Dial(), takes)
 			const calls = cartCallers * (cartsEach + 1)
-			for i := range runs {
+			for i := range 3 {
 				if n := runs[i].Load(); n < calls/8 || runs.sum() > calls*9/8 {
 					t.Errorf("member %d has made %d of %d runs, for %d calls", i, n, runs.sum(), calls)
 				}
@@ -84,22 +89,17 @@ func TestFollowersRunHandlers(t *testing.T) {
 	}
 }
 
-// Calls stay with the leader while a client has few in progress, and in a grid with a group for each member.
+// Calls stay with the leader while a client has few in progress.
 func TestLeadersRunHandlers(t *testing.T) {
 	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		var runs cartRuns
 		runs.deploy(t, c, 0, 1, 2)
 		g, want := c.Dial(), [3]int64{}
-		var wg sync.WaitGroup
 		for i := range cartCallers {
 			key := fmt.Sprint("cart", i)
 			want[c.Leader(key)]++
-			wg.Go(func() { must(addOne.Call(t.Context(), g, cart{First: key, Takes: time.Second / 2})) })
-			if len(g.Router().State().Groups) == 1 {
-				wg.Wait()
-			}
+			must(addOne.Call(t.Context(), g, cart{First: key, Takes: time.Second / 2}))
 		}
-		wg.Wait()
 		if got := [3]int64{runs[0].Load(), runs[1].Load(), runs[2].Load()}; got != want {
 			t.Errorf("the members have made %v runs, want %v", got, want)
 		}

@@ -35,7 +35,7 @@ func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *group.Hoste
 			return reply, err
 		}
 	}
-	return h.invokeInTransact(ctx, l, p, call)
+	return h.invokeOutside(ctx, l, p, call)
 }
 
 // enqueueCall queues a handler call without blocking. See [hotkey.Scheduler.Enqueue].
@@ -47,7 +47,7 @@ func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Inv
 			return
 		}
 		go func() {
-			reply, err := h.invokeInTransact(ctx, l, p, call)
+			reply, err := h.invokeOutside(ctx, l, p, call)
 			answer(Outcome{Reply: reply, Err: err})
 		}()
 	})

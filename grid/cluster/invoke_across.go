@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"math"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -19,6 +23,11 @@ type acrossInvoker interface {
 	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
 	// TryAcross is InvokeAcross for a follower. It returns rpc.ErrLeaderOnly instead of queuing for a contended entry.
 	TryAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+	// InvokeRouted runs the first attempt of a call with the reads of the member's router, and commits it through that
+	// under the call's identity. It returns rpc.ErrLeaderOnly if the call has had no effect, and needs a queue.
+	InvokeRouted(ctx context.Context, call *Invocation) ([]byte, error)
+	// RunsLong reports whether the runs of a call's handler take long enough to be worth passing on.
+	RunsLong(call *Invocation) bool
 	// Hosts reports whether the handler of a call is registered.
 	Hosts(call *Invocation) bool
 }
@@ -31,16 +40,48 @@ func (n *localNode) inTransact(home *group.Hosted, call *Invocation) bool {
 	return n.ext.across != nil && n.ext.across.Across(call, home.Level())
 }
 
-// invokeInTransact runs a call that has had no effect in this attempt. An earlier attempt may have proposed a command,
-// which leaves no deduplication record. So a retry first closes the call's identity, which also tells whether that
-// command has committed.
-func (h *groupReplica) invokeInTransact(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
+// invokeOutside runs a call that has had no effect in this attempt, outside the scheduler of its group. An earlier attempt
+// may have proposed a command, which leaves no deduplication record. So a retry first closes the call's identity, which
+// also tells whether that command has committed.
+func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
+	ctx = withTrace(ctx, call)
 	if call.Repeat {
-		if reply, err := hotkey.Fence(ctx, &l.hotKeys, call); reply != nil || err != nil {
-			return reply, err
+		reply, err := hotkey.Fence(ctx, &l.hotKeys, call)
+		if err == nil && router.HasParticipants(reply) {
+			err = h.finishCommitted(ctx, p)
 		}
+		if err != nil {
+			return nil, err
+		}
+		if reply != nil {
+			return reply, nil
+		}
+	} else if reply, err := h.n.ext.across.InvokeRouted(ctx, call); !errors.Is(err, rpc.ErrLeaderOnly) {
+		return reply, err
 	}
-	return invokeAcross(withTrace(ctx, call), h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)
+	return invokeAcross(ctx, h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)
+}
+
+// finishCommitted installs the prepared parts of all transactions that p has decided to commit. A retry is answered only
+// after those of the attempt that committed, whose coordinator may have died.
+func (h *groupReplica) finishCommitted(ctx context.Context, p *group.Hosted) error {
+	var open []space.UnsettledTxn
+	here := false
+	err := h.Inspect(ctx, func() {
+		if here = h.FSM.Partition(p.ID()) == p; here {
+			open = p.Unsettled(math.MaxInt64, math.MaxInt)
+		}
+	})
+	if err == nil && !here {
+		return h.NotLeader()
+	}
+	if err == nil {
+		err = router.FinishCommitted(ctx, h.n.router, open)
+	}
+	if err != nil {
+		return rpc.Indeterminate(err)
+	}
+	return nil
 }
 
 // invokeAcross answers a call as Apply would: it refuses an identity whose earlier attempts cannot be

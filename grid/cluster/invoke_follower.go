@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
@@ -16,23 +17,44 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 	if _, _, err := n.leading(g); err == nil {
 		return n.invokeOnLeader(ctx, g, call)
 	}
-	h := n.replicaOf(g)
 	handlers := n.ext.across
-	if h == nil || handlers == nil || !handlers.Hosts(call) || call.Repeat || len(call.Scatter) > 0 {
+	if handlers == nil || !handlers.Hosts(call) || call.Repeat || len(call.Scatter) > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}
-	p := h.FSM.Partition(call.Partition)
+	if h := n.replicaOf(g); h != nil {
+		if reply, err := h.invokeOnReplica(ctx, call); !errors.Is(err, rpc.ErrOtherGroup) {
+			return reply, err
+		}
+	}
+	return handlers.InvokeRouted(withTrace(ctx, call), call)
+}
+
+// invokeOnReplica runs a call on a follower's memory. It returns rpc.ErrOtherGroup if the call has had no effect, and needs
+// more than that.
+func (h *groupReplica) invokeOnReplica(ctx context.Context, call *Invocation) ([]byte, error) {
+	n, p := h.n, h.FSM.Partition(call.Partition)
 	if _, _, led := h.Raft.Leader(); p == nil || !led {
 		return nil, rpc.ErrLeaderOnly
 	}
 	now, err := n.router.Clock(ctx, call.Partition)
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, rpc.ErrLeaderOnly
+	case !n.inTransact(p, call):
+		return h.hotKeys.InvokeOnFollower(ctx, hotKeyFollower{h}, call)
+	case p.Level() < space.LevelGroups:
+		return invokeAcross(withTrace(ctx, call), n.ext.across.TryAcross, now, p, call)
 	}
-	if n.inTransact(p, call) {
-		return invokeAcross(withTrace(ctx, call), handlers.TryAcross, now, p, call)
+	return nil, rpc.ErrOtherGroup
+}
+
+// passesOn reports whether this member should spread a call, because its caller is of an earlier release and does not.
+func (n *localNode) passesOn(g GroupID, call *Invocation) bool {
+	if rpc.Placed(call) || call.Repeat || len(call.Scatter) > 0 || n.ext.across == nil || n.Cluster.State().Level < space.LevelGroups {
+		return false
 	}
-	return h.hotKeys.InvokeOnFollower(ctx, hotKeyFollower{h}, call)
+	_, _, err := n.leading(g)
+	return err == nil && n.ext.across.RunsLong(call)
 }
 
 // hotKeyFollower implements [hotkey.Follower].

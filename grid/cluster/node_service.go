@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/follow"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -420,6 +421,9 @@ func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]b
 	defer a.leave(ctx)
 	if g&rpc.OnFollower != 0 {
 		return n.invokeOnFollower(ctx, g&^rpc.OnFollower, &call)
+	}
+	if n.passesOn(g, &call) {
+		return router.PassOn(ctx, n.router, g, &call, func() ([]byte, error) { return n.invokeOnLeader(ctx, g, &call) })
 	}
 	return n.invokeOnLeader(ctx, g, &call)
 }

@@ -289,6 +289,10 @@ func (x *Forwarder) Invoke(ctx context.Context, g control.GroupID, call rpc.Invo
 // caller may still expect in g, provided that their groups answer in time.
 func (x *Forwarder) Hello(ctx context.Context, g control.GroupID) (all []rpc.Greeting, err error) {
 	s := x.Router.State()
+	if probed, there := s.Group(g &^ (rpc.OnFollower | forwarded)); there && g&rpc.OnFollower != 0 {
+		_, err := x.Router.handshake(ctx, probed.ID)
+		return nil, err
+	}
 	if _, there := s.Group(g); there || g == 0 || g > control.ScaleOf(s).Retired() {
 		if all, err = x.Service.Hello(ctx, g&^forwarded); err != nil || g&forwarded != 0 {
 			return all, err

@@ -25,7 +25,7 @@ func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
 	return ok
 }
 
-// Invoke runs a unit's handler on a replica of a key's partition, usually its leader, and returns the reply
+// Invoke runs a unit's handler on a member, and returns the reply
 // to the command that commits the handler's transaction. It blocks and retries like Do.
 func (r *Router) Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error) {
 	return r.InvokeOnce(ctx, "", unit, handler, p, key, body)
@@ -50,6 +50,7 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 		Invocation: rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session},
 		group:      table[p], call: Call{Partition: p},
 	}
+	rpc.Place(&x.Invocation, r.State().Level)
 	defer func() {
 		r.release(&x.call)
 		endCall(ctx, &ticket, began, x.call.Err)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -30,13 +29,13 @@ const (
 	followerProbeTimeout = 250 * time.Millisecond
 )
 
-// followerCalls spreads the calls of handlers over the replicas of a grid that has one group, so that its leader does
-// not run all application code. The routing key chooses the replica, except that a follower keeps the calls that begin
-// in its own process. A follower declines a call that meets contention. Declined calls, retries and calls
-// for a hot key go to the leader, which has the queues.
+// followerCalls spreads the calls of handlers over the members, so that the leaders do not run all application code. A
+// follower is here any member that does not lead the call's group: see runnerOf for the choice. It declines a call that
+// meets contention. Declined calls, retries and calls for a hot key go to the leader, which has the queues.
 type followerCalls struct {
 	inProgress atomic.Int32 // all calls of the router
 	members    sync.Map     // control.MemberID to *followerState
+	spares     atomic.Pointer[spareMembers]
 }
 
 // followerState is a circuit breaker for one follower.
@@ -55,17 +54,8 @@ type declineCount struct {
 // invokeOnFollower makes the first attempt of a call on a follower, if it should. It reports whether the call has
 // ended.
 func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, load *keyLoad) (ended bool) {
-	member, ok := r.followerFor(x, load)
+	choice, ok := r.chooseFollower(ctx, x, load)
 	if !ok {
-		return false
-	}
-	found, known := r.followers.members.Load(member)
-	if !known {
-		found, _ = r.followers.members.LoadOrStore(member, new(followerState))
-	}
-	f := found.(*followerState)
-	bucket := int((maphash.String(r.keyLoads.seed, x.Unit) + maphash.String(r.keyLoads.seed, x.Handler)) % handlerBuckets)
-	if paused, silent := f.status(bucket); paused || silent && !r.probeFollower(ctx, x.group, member, f, followerPause) {
 		return false
 	}
 	now := time.Now()
@@ -73,9 +63,7 @@ func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, loa
 	if ctx.Err() != nil || !x.begin(r.session(x.Partition).begin(now, budget(end.Sub(now)))) {
 		return false
 	}
-	out := r.askFollower(ctx, x, member, f)
-	f.count(bucket, out.Err)
-	if r.handleInvokeOutcome(x, out) == nil {
+	if r.handleInvokeOutcome(x, r.askFollower(ctx, x, choice)) == nil {
 		return true
 	}
 	if !x.call.maybeApplied { // with the same identity, the leader would first get the follower's aborted attempt
@@ -85,29 +73,57 @@ func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, loa
 	return false
 }
 
-// followerFor returns the follower that should run a call, and false if the leader should.
-func (r *Router) followerFor(x *pendingInvocation, load *keyLoad) (control.MemberID, bool) {
-	s, calls := r.State(), r.followers.inProgress.Load()
+// PassOn is for the leader of g, and a call whose caller does not spread its calls. It runs the call on another member if
+// a router would have sent it there, and otherwise by calling here, as it does if that member declines.
+func PassOn(ctx context.Context, r *Router, g control.GroupID, call *rpc.Invocation, here func() ([]byte, error)) ([]byte, error) {
+	load := r.keyLoads.of(call.Key)
+	load.calls.Add(1)
+	defer load.calls.Add(-1)
+	r.followers.inProgress.Add(1)
+	defer r.followers.inProgress.Add(-1)
+	x := pendingInvocation{Invocation: *call, group: g}
+	if choice, ok := r.chooseFollower(ctx, &x, load); ok && choice.member != r.cfg.Self {
+		out := r.askFollower(ctx, &x, choice)
+		if out.Err == nil || !rpc.Repeatable(out.Err) || errors.Is(out.Err, rpc.ErrIndeterminate) {
+			return out.Reply, out.Err
+		}
+	}
+	return here()
+}
+
+// followerChoice is the follower that gets a call, with the circuit breaker of its handler.
+type followerChoice struct {
+	member control.MemberID
+	state  *followerState
+	bucket int
+}
+
+// chooseFollower returns the follower that should run a call, and false if the leader should.
+func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation, load *keyLoad) (followerChoice, bool) {
+	calls := r.followers.inProgress.Load()
 	// The counter of a key also has the calls of other keys, about calls/keyLoadBuckets of them.
 	hot := load.calls.Load() > 2+4*calls/keyLoadBuckets
-	if calls < minCallsToSpread || hot || len(s.Groups) != 1 || !control.PrefersOneGroup(s) || x.Unit == access.PortUnit {
-		return "", false
+	if calls < minCallsToSpread || hot || x.Unit == access.PortUnit {
+		return followerChoice{}, false
 	}
-	g := &s.Groups[0]
-	if len(g.Replicas) < 2 {
-		return "", false
+	member, ok := r.followerFor(x)
+	if !ok {
+		return followerChoice{}, false
 	}
-	leader := r.presumedLeader(g.ID, g, 0)
-	chosen := g.Replicas[int(space.Slot(x.Key))%len(g.Replicas)]
-	if own, ok := g.Replica(r.cfg.Self); ok && r.cfg.Local != nil && own.Member != leader {
-		chosen = own
+	found, known := r.followers.members.Load(member)
+	if !known {
+		found, _ = r.followers.members.LoadOrStore(member, new(followerState))
 	}
-	return chosen.Member, chosen.Member != leader && chosen.Role == control.Voter
+	f := found.(*followerState)
+	bucket := int((maphash.String(r.keyLoads.seed, x.Unit) + maphash.String(r.keyLoads.seed, x.Handler)) % handlerBuckets)
+	paused, silent := f.status(bucket)
+	return followerChoice{member, f, bucket}, !paused && (!silent || r.probeFollower(ctx, x.group, member, f, followerPause))
 }
 
 // askFollower sends a call to a follower. The time that a handler may take is unknown, so a slow call is given up
 // only if its follower fails a probe.
-func (r *Router) askFollower(ctx context.Context, x *pendingInvocation, member control.MemberID, f *followerState) (out rpc.Outcome) {
+func (r *Router) askFollower(ctx context.Context, x *pendingInvocation, to followerChoice) (out rpc.Outcome) {
+	member, f := to.member, to.state
 	if member != r.cfg.Self || r.cfg.Local == nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
@@ -124,6 +140,7 @@ func (r *Router) askFollower(ctx context.Context, x *pendingInvocation, member c
 	if out.Err = err; err == nil {
 		out.Reply, out.Err = svc.Invoke(ctx, x.group|rpc.OnFollower, x.Invocation)
 	}
+	f.count(to.bucket, out.Err)
 	return out
 }
 
@@ -141,10 +158,7 @@ func (r *Router) probeFollower(ctx context.Context, g control.GroupID, member co
 	}
 	probe, cancel := context.WithTimeout(ctx, followerProbeTimeout)
 	defer cancel()
-	svc, err := r.member(probe, member)
-	if err == nil {
-		_, err = svc.Hello(probe, Own(r.State(), g))
-	}
+	err := r.askForLeader(probe, g, member)
 	hint, follows := errors.AsType[*rpc.NotLeaderError](err)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -152,6 +166,23 @@ func (r *Router) probeFollower(ctx context.Context, g control.GroupID, member co
 		f.silent = err != nil && (!follows || hint.Leader == "")
 	}
 	return !f.silent
+}
+
+// askForLeader asks a member who leads a group. One without a replica cannot know, so it tries to reach the leader.
+func (r *Router) askForLeader(ctx context.Context, g control.GroupID, member control.MemberID) error {
+	s := r.State()
+	asked := Own(s, g)
+	if slices.Contains(r.spareMembers(s), member) {
+		if asked |= rpc.OnFollower; member == r.cfg.Self && r.cfg.Local != nil {
+			_, err := r.handshake(ctx, g)
+			return err
+		}
+	}
+	svc, err := r.member(ctx, member)
+	if err == nil {
+		_, err = svc.Hello(ctx, asked)
+	}
+	return err
 }
 
 func (f *followerState) status(bucket int) (paused, silent bool) {
@@ -178,40 +209,4 @@ func (f *followerState) count(bucket int, err error) {
 	case c.calls >= declineWindow:
 		c.calls, c.declined = 0, 0
 	}
-}
-
-// SubmitFor sends a command that has another client's identity to the leader of a group, and resends it until its
-// outcome is known or ctx ends. It shares a request with r's own commits.
-func SubmitFor(ctx context.Context, r *Router, g control.GroupID, sub rpc.Submission) rpc.Outcome {
-	ctx, cancel := Bounded(ctx)
-	defer cancel()
-	loop := r.newRetryLoop(ctx, g)
-	defer loop.end()
-	out, doubt := rpc.Outcome{Err: rpc.ErrUnavailable}, false
-	sent := len(sub.Command) <= maxBatchedCallBytes
-	if sent {
-		w, x := &r.writeBatchers[g], r.newWaiter()
-		x.end, _ = ctx.Deadline()
-		x.subs, x.size = append(x.subs, sub), len(sub.Command)
-		if w.submit(ctx, x, func() { r.flushWrites(ctx, w, g, x.end) }) != waiterDone {
-			return rpc.Outcome{Err: rpc.Indeterminate(context.Cause(ctx))}
-		}
-		out, loop.member = x.outs[0], x.member
-		out.Reply = slices.Clone(out.Reply) // it would pin the response of the whole batch
-		r.recycle(x)
-	}
-	for ; out.Err != nil && rpc.Repeatable(out.Err); sent = true {
-		if doubt = doubt || errors.Is(out.Err, rpc.ErrIndeterminate); sent && !loop.retry(out.Err) {
-			break
-		}
-		svc, err := loop.service()
-		if out = (rpc.Outcome{Err: err}); err == nil {
-			out = svc.Submit(loop.attemptCtx, g, []rpc.Submission{sub})[0]
-		}
-	}
-	// Only a reply that the partition has kept says what became of an earlier attempt.
-	if reply, err := decoded(out); doubt && (err != nil || len(reply.Results) == 0) {
-		return rpc.Outcome{Err: rpc.Indeterminate(errors.Join(err, reply.Err()))}
-	}
-	return out
 }

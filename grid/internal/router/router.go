@@ -81,6 +81,8 @@ type Router struct {
 	searches  leaderSearches
 	refresher tableRefresher
 	closed    atomic.Bool
+	// refreshing is set for a group while a caller of Clock asks its leader ahead of time.
+	refreshing [control.GroupLimit + 1]atomic.Bool
 	// shedRetries limits the retries of requests that a member has shed.
 	shedRetries retryBudget
 	// callGate limits a remote client's calls of handlers once they fail for overload. It is nil in a member.

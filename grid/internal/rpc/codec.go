@@ -289,6 +289,22 @@ func parseEntries(p *wire.Parser) []space.Entry {
 	return es
 }
 
+// The flags of an encoded Invocation.
+const (
+	flagRepeat = 1 << iota
+	flagPlaced
+)
+
+func invocationFlags(c *Invocation) (flags byte) {
+	if c.Repeat {
+		flags |= flagRepeat
+	}
+	if c.placed {
+		flags |= flagPlaced
+	}
+	return flags
+}
+
 func appendInvocation(dst []byte, g control.GroupID, c *Invocation) []byte {
 	dst = binary.AppendUvarint(dst, uint64(g))
 	dst = binary.AppendUvarint(dst, uint64(c.Partition))
@@ -301,7 +317,7 @@ func appendInvocation(dst []byte, g control.GroupID, c *Invocation) []byte {
 	dst = binary.AppendUvarint(dst, c.Sequence)
 	dst = binary.AppendUvarint(dst, c.Acked)
 	dst = binary.AppendVarint(dst, int64(c.Deadline))
-	dst = wire.AppendBool(dst, c.Repeat)
+	dst = append(dst, invocationFlags(c))
 	traced := c.trace.IsValid()
 	if c.ID != "" || len(c.Scatter) > 0 || traced {
 		dst = wire.AppendString(dst, c.ID)
@@ -322,7 +338,10 @@ func parseInvocation(b []byte) (control.GroupID, Invocation, error) {
 		Partition: parsePartition(p), Unit: p.String(MaxNameBytes), Handler: p.String(MaxNameBytes),
 		Key: p.Bytes(space.MaxKeyBytes), Body: p.Bytes(space.MaxValueBytes), History: parseHistory(p),
 		Session: space.SessionID(p.Uvarint()), Sequence: p.Uvarint(), Acked: p.Uvarint(), Deadline: space.Time(p.Varint()),
-		Repeat: p.Bool(),
+	}
+	flags := p.Byte()
+	if c.Repeat, c.placed = flags&flagRepeat != 0, flags&flagPlaced != 0; flags != invocationFlags(&c) {
+		p.Fail(wire.ErrMalformed)
 	}
 	if p.Len() > 1 { // an empty id is not sent
 		c.ID = p.String(space.MaxValueBytes)

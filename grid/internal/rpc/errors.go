@@ -44,7 +44,7 @@ func Indeterminate(reason error) error {
 var ErrOverloaded = errors.New("cluster: too many requests are waiting on the member (slow down and repeat)")
 
 // ErrOtherGroup ends the run of a handler that uses a partition of another raft group. The run had no effect. The
-// member then runs the call as a transaction across groups, so this error does not cross the wire.
+// member then runs the call through its router, so this error does not cross the wire.
 var ErrOtherGroup = fmt.Errorf("%w: the call uses a partition of another group", ErrUnavailable)
 
 // ErrLeaderOnly is a follower's answer to a call of a handler that it leaves to the leader. The call had no effect.

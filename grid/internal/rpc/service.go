@@ -66,8 +66,9 @@ type Service interface {
 	Inspect(ctx context.Context, what string) ([]byte, error)
 }
 
-// OnFollower is a flag in the group ID of Invoke. It asks a replica to run the call even if it does not lead. From
-// space.LevelOnePhase on.
+// OnFollower is a flag in the group ID of Invoke. It asks a replica to run the call even if it does not lead, from
+// space.LevelOnePhase on. From space.LevelGroups on it asks that of any member, and in Hello it asks whether the member
+// reaches the group's leader.
 const OnFollower control.GroupID = 1 << 18
 
 // Level is the consistency level of a read.
@@ -191,7 +192,15 @@ type Invocation struct {
 	Scatter []byte
 
 	trace trace.SpanContext // of the caller; not valid below level 11
+	// placed says that the caller spreads its calls over the members itself. It is false below level 20.
+	placed bool
 }
+
+// Place marks a call whose caller has chosen its member, if members at this level can parse the mark.
+func Place(call *Invocation, level space.Level) { call.placed = level >= space.LevelGroups }
+
+// Placed reports whether the caller has chosen the member of a call. A leader may pass other calls on.
+func Placed(call *Invocation) bool { return call.placed }
 
 // Refused is the Count that marks the last result of a reply as a handler's rejection instead of
 // its response.

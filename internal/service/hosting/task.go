@@ -118,13 +118,15 @@ func (t *Task) Begin() time.Time {
 // Abandon notes that nobody waits for a run any more.
 func (t *Task) Abandon() { t.abandoned.Add(1) }
 
-// End notes that a run has returned.
-func (t *Task) End(begun time.Time, abandoned bool) {
-	t.took.Observe(time.Since(begun))
+// End notes that a run has returned, and returns how long it took.
+func (t *Task) End(begun time.Time, abandoned bool) time.Duration {
+	took := time.Since(begun)
+	t.took.Observe(took)
 	t.running.Add(-1)
 	if abandoned {
 		t.abandoned.Add(-1)
 	}
+	return took
 }
 
 // Count counts a result.

@@ -26,7 +26,8 @@ type Follower interface {
 
 // InvokeOnFollower runs a handler on a replica that may be stale, and has the leader validate and commit the result,
 // which may be a refusal. It returns [rpc.ErrLeaderOnly] if the call has had no effect and needs the leader: at a
-// contended entry, and for a search, an archived entry or any failure. So followers have no queues.
+// contended entry, and for an archived entry or any failure. So followers have no queues. It returns [rpc.ErrOtherGroup]
+// if the call searches or uses another group, from space.LevelGroups on.
 func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc.Invocation) ([]byte, error) {
 	q := sc.newCall(ctx, call)
 	q.answer = make(chan rpc.Outcome, 1)
@@ -60,7 +61,7 @@ func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]byte, error) {
 	if home == nil || !current && q.attempt > 0 {
 		return nil, rpc.ErrLeaderOnly
 	}
-	view := sc.newView(leaderOnlyReads{f}, home, q, time.Now())
+	view := sc.newView(readsOf(f, home.Level()), home, q, time.Now())
 	buf := commandBuffers.Get().(*commandBuffer)
 	view.scratch = buf.run[:0]
 	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.attempt(q, view) })
@@ -70,6 +71,9 @@ func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]byte, error) {
 	if refused, own := errors.AsType[*rpc.HandlerError](err); own {
 		ops, err = respondRefusal(ops, refused), nil
 	}
+	if errors.Is(err, rpc.ErrOtherGroup) && home.Level() >= space.LevelGroups {
+		return nil, rpc.ErrOtherGroup
+	}
 	if err != nil {
 		return nil, rpc.ErrLeaderOnly
 	}
@@ -78,26 +82,35 @@ func (sc *Scheduler) runOnFollower(f Follower, q *queuedCall) ([]byte, error) {
 }
 
 // leaderOnlyReads fails the reads that a follower cannot make, which discards the run.
-type leaderOnlyReads struct{ Replica }
+type leaderOnlyReads struct {
+	Replica
+	err error
+}
 
 var errLeaderOnlyRead = fmt.Errorf("%w: this read needs the leader", rpc.ErrUnavailable)
 
-func (leaderOnlyReads) ReadArchived(context.Context, Partition, space.ID, []byte) (rpc.Found, error) {
-	return rpc.Found{}, errLeaderOnlyRead
+// readsOf returns what a run on a follower reads. From space.LevelGroups on, its member can ask the leader instead.
+func readsOf(f Follower, level space.Level) leaderOnlyReads {
+	if level >= space.LevelGroups {
+		return leaderOnlyReads{f, rpc.ErrOtherGroup}
+	}
+	return leaderOnlyReads{f, errLeaderOnlyRead}
 }
 
-func (leaderOnlyReads) FindJob(context.Context, Partition, space.ID, []byte) (rpc.FoundJob, error) {
-	return rpc.FoundJob{}, errLeaderOnlyRead
+func (r leaderOnlyReads) ReadArchived(context.Context, Partition, space.ID, []byte) (rpc.Found, error) {
+	return rpc.Found{}, r.err
 }
 
-func (leaderOnlyReads) EnsureDefined(context.Context, Partition, space.ID) error {
-	return errLeaderOnlyRead
+func (r leaderOnlyReads) FindJob(context.Context, Partition, space.ID, []byte) (rpc.FoundJob, error) {
+	return rpc.FoundJob{}, r.err
 }
 
-func (leaderOnlyReads) Match(context.Context, space.PartitionID, rpc.Match, rpc.Matched) (rpc.Matched, bool, error) {
-	return rpc.Matched{}, false, errLeaderOnlyRead
+func (r leaderOnlyReads) EnsureDefined(context.Context, Partition, space.ID) error { return r.err }
+
+func (r leaderOnlyReads) Match(context.Context, space.PartitionID, rpc.Match, rpc.Matched) (rpc.Matched, bool, error) {
+	return rpc.Matched{}, false, r.err
 }
 
-func (leaderOnlyReads) Rank(context.Context, rpc.Match) (rpc.Matched, error) {
-	return rpc.Matched{}, errLeaderOnlyRead
+func (r leaderOnlyReads) Rank(context.Context, rpc.Match) (rpc.Matched, error) {
+	return rpc.Matched{}, r.err
 }

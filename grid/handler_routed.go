@@ -1,0 +1,136 @@
+package grid
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/network/tracing"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
+)
+
+// A routed call runs on any member, whatever that holds. It reads through the member's router, which uses a local replica
+// where there is one, and commits under the call's identity in any number of groups: see router.CommitCall. It never
+// waits in a queue. If two runs fail to commit, the leader takes the call, and also reports why a write is refused.
+
+// The attempts of a routed call's command. The lower ones belong to its runs on a follower's memory.
+const firstRoutedAttempt, lastRoutedAttempt = 2, 3
+
+// routedCall is one call that runs through the router.
+type routedCall struct {
+	handler *hostedHandler
+	call    *cluster.Invocation
+	trace   *tracing.Call
+	// answer gets the outcome, and before that the error of a run that is abandoned.
+	answer chan rpc.Outcome
+}
+
+// InvokeRouted runs the first attempt of a call, and returns the reply of its command. It returns rpc.ErrLeaderOnly if the
+// call has had no effect. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
+func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invocation) ([]byte, error) {
+	handler := h.find(call)
+	if handler == nil || !handler.mayRoute(call) {
+		return nil, rpc.ErrLeaderOnly
+	}
+	ctx, cancel := router.Bounded(access.With(ctx, nil))
+	defer cancel()
+	x := &routedCall{handler: handler, call: call, answer: make(chan rpc.Outcome, 2)}
+	x.trace = tracing.NewCall(ctx, call.Unit, call.Handler, string(handler.g.node.Name()))
+	defer x.trace.End()
+	go func() {
+		stack.Reserve()
+		reply, err := x.commit(ctx)
+		handler.route.routed.count(errors.Is(err, rpc.ErrLeaderOnly))
+		x.answer <- rpc.Outcome{Reply: reply, Err: err}
+	}()
+	select {
+	case out := <-x.answer:
+		return out.Reply, out.Err
+	case <-ctx.Done():
+		return nil, rpc.Indeterminate(context.Cause(ctx))
+	}
+}
+
+// RunsLong reports whether the recent runs of a call's handler were long.
+func (h *handlerRegistry) RunsLong(call *cluster.Invocation) bool {
+	handler := h.find(call)
+	return handler != nil && handler.route.runsLong()
+}
+
+// mayRoute reports whether a call can be routed, and is likely to commit then.
+func (h *hostedHandler) mayRoute(call *cluster.Invocation) bool {
+	s := h.g.unguarded.State()
+	return h.route != nil && s.Level >= space.LevelGroups && int(call.Partition) < len(s.Table) &&
+		!h.g.keyQueues.HasKey(string(call.Key)) && !h.route.routed.skips()
+}
+
+// commit runs the handler until a run has committed.
+func (x *routedCall) commit(ctx context.Context) ([]byte, error) {
+	g := x.handler.g
+	for attempt := uint8(firstRoutedAttempt); attempt <= lastRoutedAttempt; attempt++ {
+		s := &gridSource{g: g, queue: g.keyQueues.Begin(ctx, g.router), unversioned: true, retried: attempt > firstRoutedAttempt}
+		s.tx = Tx{ctx: ctx, source: s}
+		s.queue.Bypass(true)
+		ops, err := x.run(s)
+		if err != nil {
+			break
+		}
+		markWritten(ops)
+		reply, err := router.CommitCall(ctx, g.unguarded, x.call, attempt, ops)
+		x.trace.Commit(rpc.ErrorType(err))
+		switch {
+		case err == nil:
+			s.publishCommitted()
+			return reply, nil
+		case errors.Is(err, ErrIndeterminate):
+			return nil, err
+		case !errors.Is(err, ErrConflict) && !errors.Is(err, ErrLocked):
+			return nil, rpc.ErrLeaderOnly
+		}
+	}
+	return nil, rpc.ErrLeaderOnly
+}
+
+// run runs the handler once, and returns the operations that commit its response or its refusal. The reads may be stale,
+// so a refusal goes through the log too. An error means that the run is discarded.
+func (x *routedCall) run(s *gridSource) ([]space.Op, error) {
+	h, tx := x.handler, &s.tx
+	new(handlerRun).attach(tx, x.call)
+	defer borrowBuffer(tx).release(tx)
+	var outcome dedupRecord
+	var key []byte
+	var err error
+	if x.call.ID != "" {
+		var known bool
+		key = dedupKey(x.call, s.g.Partitions())
+		if outcome, known, err = h.recall(tx, key); known || err != nil {
+			return outcome.appendTo(tx.appendOps(nil, false)), err
+		}
+	}
+	outcome.Response, err = h.executeTraced(s, x.trace, x.abandon)
+	if discarded := cmp.Or(tx.broken, tx.conflict); discarded != nil {
+		return nil, discarded
+	}
+	if err != nil {
+		tx.messages = txMessages{}
+	}
+	ops := tx.appendOps(nil, err == nil)
+	if remembered := err == nil || outcome.refuse(err); remembered && key != nil {
+		def, err := s.definition(answerSpace)
+		if err != nil {
+			return nil, err
+		}
+		if ops, err = h.remember(ops, x.call, def.ID, key, &outcome); err != nil {
+			return nil, err
+		}
+	}
+	return outcome.appendTo(ops), nil
+}
+
+// abandon answers the call while its handler still runs. That run is discarded.
+func (x *routedCall) abandon(err error) { x.answer <- rpc.Outcome{Err: err} }
