@@ -31,8 +31,8 @@ type routedCall struct {
 }
 
 // InvokeRouted runs the first attempt of a call, and returns the reply of its command. It returns rpc.ErrLeaderOnly if the
-// call has had no effect. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
-func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invocation) ([]byte, error) {
+// call has had no effect. The handler runs on a goroutine of the pool, so that one which hangs blocks nobody.
+func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invocation, pool *stack.Pool) ([]byte, error) {
 	handler := h.find(call)
 	if handler == nil || !handler.mayRoute(call) {
 		return nil, rpc.ErrLeaderOnly
@@ -42,12 +42,11 @@ func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invoca
 	x := &routedCall{handler: handler, call: call, answer: make(chan rpc.Outcome, 2)}
 	x.trace = tracing.NewCall(ctx, call.Unit, call.Handler, string(handler.g.node.Name()))
 	defer x.trace.End()
-	go func() {
-		stack.Reserve()
+	pool.Go(func() {
 		reply, err := x.commit(ctx)
 		handler.route.routed.count(errors.Is(err, rpc.ErrLeaderOnly))
 		x.answer <- rpc.Outcome{Reply: reply, Err: err}
-	}()
+	})
 	select {
 	case out := <-x.answer:
 		return out.Reply, out.Err

@@ -18,10 +18,14 @@ var _ View = (*hotkey.View)(nil)
 func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	n := h.n
 	return hotkey.NewScheduler(h.Ctx, hotkey.Config{
-		Group: h.ID, Member: string(n.ID), Logger: h.Log, State: n.Cluster.State, Refresh: n.Agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus,
+		Group: h.ID, Member: string(n.ID), Logger: h.Log, State: n.Cluster.State, Refresh: n.Agree, AdmitDeadline: n.backpressureDeadline, Bus: n.bus, Pool: &n.handlers,
 		Invoke: func(ctx context.Context, call *Invocation, v *hotkey.View) ([]space.Op, error) {
 			ops, err := n.cfg.Handlers.Invoke(ctx, call, v)
-			n.monitor.Usage.Ops(ops, true)
+			if h.serving() != nil {
+				n.monitor.Usage.Ops(ops, true)
+			} else {
+				n.monitor.Usage.Checks(ops) // the leader counts the writes
+			}
 			n.capacity.Evictor.NoteHandler(h.ID, ops)
 			return ops, err
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // acrossInvoker is an Invoker that can also run a handler in a transaction of its own, which it commits through the
@@ -25,7 +26,7 @@ type acrossInvoker interface {
 	TryAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
 	// InvokeRouted runs the first attempt of a call with the reads of the member's router, and commits it through that
 	// under the call's identity. It returns rpc.ErrLeaderOnly if the call has had no effect, and needs a queue.
-	InvokeRouted(ctx context.Context, call *Invocation) ([]byte, error)
+	InvokeRouted(ctx context.Context, call *Invocation, pool *stack.Pool) ([]byte, error)
 	// RunsLong reports whether the runs of a call's handler take long enough to be worth passing on.
 	RunsLong(call *Invocation) bool
 	// Hosts reports whether the handler of a call is registered.
@@ -56,7 +57,7 @@ func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *grou
 		if reply != nil {
 			return reply, nil
 		}
-	} else if reply, err := h.n.ext.across.InvokeRouted(ctx, call); !errors.Is(err, rpc.ErrLeaderOnly) {
+	} else if reply, err := h.n.ext.across.InvokeRouted(ctx, call, &h.n.handlers); !errors.Is(err, rpc.ErrLeaderOnly) {
 		return reply, err
 	}
 	return invokeAcross(ctx, h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)

@@ -26,7 +26,7 @@ func (n *localNode) invokeOnFollower(ctx context.Context, g GroupID, call *Invoc
 			return reply, err
 		}
 	}
-	return handlers.InvokeRouted(withTrace(ctx, call), call)
+	return handlers.InvokeRouted(withTrace(ctx, call), call, &n.handlers)
 }
 
 // invokeOnReplica runs a call on a follower's memory. It returns rpc.ErrOtherGroup if the call has had no effect, and needs

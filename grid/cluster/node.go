@@ -22,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // Invoker runs the handlers of the processing units that this process hosts.
@@ -60,6 +61,8 @@ type localNode struct {
 	cuts     *cuts.Server
 	dispatch memberDispatch
 	bus      *pubsub.Bus
+	// handlers runs the handlers of calls. Close does not wait for them, since one may hang.
+	handlers stack.Pool
 
 	security memberSecurity
 	clocks   partitionClocks
@@ -112,6 +115,7 @@ func newNode(cfg NodeConfig) *localNode {
 	n.security = memberSecurity{member: n.Member, cfg: &n.cfg, users: userRegistry{
 		member: n.Member, replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },
 	}}
+	context.AfterFunc(ctx, n.handlers.Close)
 	n.feeds.init(cfg.Store, cfg.Sinks)
 	n.order.init(n)
 	n.copyThrottle.n, n.dismissal.n, n.dismissal.why = n, n, make(chan error, 1)

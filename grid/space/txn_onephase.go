@@ -1,6 +1,7 @@
 package space
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -142,8 +143,10 @@ func AppendSettled(dst []byte, settled []TxnID) []byte {
 type Participant struct {
 	Partition *Partition // nil if it has moved to another log, which aborts the commit with CodeUnprepared at operation 0
 	Now       Time       // the leader's time on its clock
+	Scratch   *Scratch   // used instead of the partition's own, unless it is nil; no other participant may have it
 
 	steps []stepWrite
+	own   *prepared
 }
 
 // ApplyOnePhase is [Partition.Apply] for a validated command with Parts. to has its home, which must not be nil,
@@ -155,6 +158,11 @@ type Participant struct {
 //
 // Deprecated: It is internal to the grid.
 func ApplyOnePhase(c *Command, to []Participant) (reply []byte, committed bool) {
+	for i := range to {
+		if x := &to[i]; x.Partition != nil && x.Scratch != nil {
+			x.own, x.Partition.prep = x.Partition.prep, &x.Scratch.prep
+		}
+	}
 	home := to[0].Partition
 	reply = home.openHome(to[0].Now, c)
 	// A repeat is validated too, so that no partition's steps depend on another: see AppendDecided.
@@ -169,6 +177,7 @@ func ApplyOnePhase(c *Command, to []Participant) (reply []byte, committed bool) 
 	for i := range to {
 		if p := to[i].Partition; p != nil {
 			p.close()
+			p.prep = cmp.Or(to[i].own, p.prep)
 		}
 	}
 	return reply, committed

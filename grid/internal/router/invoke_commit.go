@@ -168,14 +168,16 @@ func SubmitFor(ctx context.Context, r *Router, g control.GroupID, sub rpc.Submis
 }
 
 func submitFor(ctx context.Context, r *Router, w *requestBatcher, g control.GroupID, sub rpc.Submission) rpc.Outcome {
-	ctx, cancel := Bounded(ctx)
-	defer cancel()
+	end, ok := ctx.Deadline()
+	if !ok {
+		end = time.Now().Add(DefaultTimeout)
+	}
 	var asked control.MemberID
 	out, doubt := rpc.Outcome{Err: rpc.ErrUnavailable}, false
 	sent := len(sub.Command) <= maxBatchedCallBytes
 	if sent {
 		x := r.newWaiter()
-		x.end, _ = ctx.Deadline()
+		x.end = end
 		x.subs, x.size = append(x.subs, sub), len(sub.Command)
 		if w.submit(ctx, x, func() { r.flushWrites(ctx, w, g, x.end) }) != waiterDone {
 			return rpc.Outcome{Err: rpc.Indeterminate(context.Cause(ctx))}
@@ -187,6 +189,8 @@ func submitFor(ctx context.Context, r *Router, w *requestBatcher, g control.Grou
 	if out.Err == nil {
 		return out
 	}
+	ctx, cancel := until(ctx, end)
+	defer cancel()
 	loop := r.newRetryLoop(ctx, g)
 	defer loop.end()
 	for loop.member = asked; out.Err != nil && rpc.Repeatable(out.Err); sent = true {

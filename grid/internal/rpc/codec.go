@@ -92,7 +92,11 @@ func parseGreetings(b []byte) ([]Greeting, error) {
 }
 
 func appendSubmit(dst []byte, g control.GroupID, subs []Submission) []byte {
-	dst = binary.AppendUvarint(dst, uint64(g))
+	size := 2 * binary.MaxVarintLen32
+	for i := range subs {
+		size += 2*binary.MaxVarintLen32 + len(subs[i].Command)
+	}
+	dst = binary.AppendUvarint(slices.Grow(dst, size), uint64(g))
 	dst = binary.AppendUvarint(dst, uint64(len(subs)))
 	for i := range subs {
 		dst = binary.AppendUvarint(dst, uint64(subs[i].Partition))

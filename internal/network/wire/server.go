@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // Handler answers one request. body and the reply belong to the handler until
@@ -60,14 +62,14 @@ func (s *Server) Serve(nc net.Conn) {
 	ses.receive(ctx, nc)
 	cancel()
 	ses.w.Close()
-	ses.runners.wait()
+	ses.runners.Wait()
 }
 
 // session is one connection being served.
 type session struct {
 	cfg     *ServerConfig
 	w       *Writer
-	runners runners
+	runners stack.Pool
 
 	mu struct {
 		sync.Mutex
@@ -146,7 +148,7 @@ func (s *session) run(ctx context.Context, f Frame, stream bool) error {
 			r.credit <- struct{}{}
 		}
 	}
-	s.runners.start(func() {
+	s.runners.Go(func() {
 		defer cancel()
 		if stream {
 			s.serveStream(ctx, f, r)

@@ -81,6 +81,16 @@ func (u *Usage) Ops(ops []space.Op, handler bool) {
 	}
 }
 
+// Checks counts the reads of a handler whose command another member counts.
+func (u *Usage) Checks(ops []space.Op) {
+	weight := uint64(u.sampler.Weight())
+	for i := 0; weight > 0 && i < len(ops); i++ {
+		if o := &ops[i]; o.Code == space.OpCheck || o.Code == space.OpCheckValue || o.Code == space.OpCheckMatch {
+			u.add(o.Space, o.Key, Operations{Reads: weight})
+		}
+	}
+}
+
 func (u *Usage) add(id space.ID, key []byte, n Operations) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

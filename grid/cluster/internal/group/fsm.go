@@ -20,7 +20,7 @@ type FSM struct {
 	group control.GroupID
 	// partitions is replaced as a whole when a snapshot is restored, or a partition arrives or
 	// leaves.
-	partitions atomic.Pointer[map[space.PartitionID]*Hosted]
+	partitions partitionTable
 	// Loading is set while the partitions of the latest snapshot are being read from the store.
 	Loading atomic.Bool
 
@@ -67,18 +67,18 @@ var _ replica.StateMachine = (*FSM)(nil)
 // NewFSM returns the state machine of a group, without partitions.
 func NewFSM(g control.GroupID, hooks Hooks) *FSM {
 	h := &FSM{Hooks: hooks, group: g, HaltState: HaltState{End: hooks.Stop}}
-	h.partitions.Store(&map[space.PartitionID]*Hosted{})
+	h.partitions.Store(map[space.PartitionID]*Hosted{})
 	return h
 }
 
 // Partition returns a partition of the group, or nil.
-func (h *FSM) Partition(p space.PartitionID) *Hosted { return (*h.partitions.Load())[p] }
+func (h *FSM) Partition(p space.PartitionID) *Hosted { return h.partitions.get(p) }
 
 // All returns the partitions by number. The map must not be changed.
-func (h *FSM) All() map[space.PartitionID]*Hosted { return *h.partitions.Load() }
+func (h *FSM) All() map[space.PartitionID]*Hosted { return h.partitions.current.Load().all }
 
 // PartitionSet is All as a pointer, which changes whenever a partition arrives, leaves or is replaced.
-func (h *FSM) PartitionSet() *map[space.PartitionID]*Hosted { return h.partitions.Load() } //nolint:gocritic // callers compare the pointer
+func (h *FSM) PartitionSet() *map[space.PartitionID]*Hosted { return &h.partitions.current.Load().all } //nolint:gocritic // callers compare the pointer
 
 // AppendCommand appends a command in its log format: the partition, the leader's timestamp on the
 // partition's clock, and the encoded command.
@@ -93,7 +93,6 @@ func AppendCommand(dst []byte, p space.PartitionID, stamp space.Time, command []
 func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 	replies := make([][]byte, len(commands))
 	h.touched = h.touched[:0]
-	partitions := h.All()
 	defer h.ahead.forget()
 	from, to := 0, 0 // the range of commands that has been prefetched
 	for i, b := range commands {
@@ -101,7 +100,7 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 			return replies
 		}
 		if i == to {
-			from, to = i, i+h.ahead.scan(partitions, commands[i:])
+			from, to = i, i+h.ahead.scan(&h.partitions, commands[i:])
 		}
 		parser := wire.NewParser(b)
 		id, stamp := space.PartitionID(parser.Uvarint()), space.Time(parser.Varint())
@@ -109,14 +108,13 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 			// Every replica sees the same bytes, so every replica skips them.
 			continue
 		}
-		p := partitions[id]
+		p := h.Partition(id)
 		if p == nil {
 			switch id {
 			case Itself:
 				replies[i] = h.applyStep(b[len(b)-parser.Len():])
-				partitions = h.All()
 			case severalPartitions:
-				replies[i] = h.applyOnePhase(partitions, b[len(b)-parser.Len():])
+				replies[i] = h.applyOnePhase(&h.ahead.commands[i-from], b[len(b)-parser.Len():])
 			}
 			continue
 		}

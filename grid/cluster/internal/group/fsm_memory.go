@@ -45,7 +45,7 @@ func (g *restoreGuard) makeRoomFor(bytes int64) {
 		return
 	}
 	g.dropped = true
-	h.partitions.Store(&map[space.PartitionID]*Hosted{})
+	h.partitions.Store(map[space.PartitionID]*Hosted{})
 	h.Restored()
 	runtime.GC() // a snapshot is read faster than a concurrent collection frees the old state
 }

@@ -34,33 +34,50 @@ func PartsOf(home space.PartitionID, c *space.Command) iter.Seq2[space.Partition
 type onePhaseScratch struct {
 	command      space.Command
 	participants []space.Participant
+	// parts serve the first participants of every commit, so they stay in the processor's cache.
+	parts [usualParts]space.Scratch
 }
 
-// applyOnePhase applies what appendStamped wrote behind severalPartitions. The reply is empty if the home is not in
-// the group.
-func (h *FSM) applyOnePhase(partitions map[space.PartitionID]*Hosted, b []byte) []byte {
-	parser, c, to := wire.NewParser(b), &h.onePhase.command, h.onePhase.participants[:0]
-	defer func() { // the operations would keep the log entry alive, and the participants a partition that has left
-		clear(c.Ops)
-		clear(to)
-		h.onePhase.participants = to
-	}()
+// parseOnePhase parses the header that appendStamped wrote behind severalPartitions. It appends a participant for each time.
+func parseOnePhase(parser *wire.Parser, to []space.Participant) (space.PartitionID, []space.Participant) {
 	home := space.PartitionID(parser.Uvarint())
 	for range min(parser.Uvarint(), control.MaxPartitions) {
 		to = append(to, space.Participant{Now: space.Time(parser.Varint())})
 	}
-	if err := errors.Join(parser.Err(), space.DecodeCommand(c, b[len(b)-parser.Len():])); err != nil || len(c.Parts) == 0 || len(to) != 1+len(c.Parts) {
+	return home, to
+}
+
+// applyOnePhase applies what appendStamped wrote behind severalPartitions. c is its command, unless that has no operations
+// because it is not decoded yet. The reply is empty if the home is not in the group.
+func (h *FSM) applyOnePhase(c *space.Command, b []byte) []byte {
+	parser := wire.NewParser(b)
+	home, to := parseOnePhase(parser, h.onePhase.participants[:0])
+	defer func() { // the operations would keep the log entry alive, and the participants a partition that has left
+		clear(h.onePhase.command.Ops)
+		h.onePhase.command.Ops = h.onePhase.command.Ops[:0]
+		clear(to)
+		h.onePhase.participants = to
+	}()
+	err := parser.Err()
+	if len(c.Ops) == 0 {
+		c = &h.onePhase.command
+		err = errors.Join(err, space.DecodeCommand(c, b[len(b)-parser.Len():]))
+	}
+	if err != nil || len(c.Parts) == 0 || len(to) != 1+len(c.Parts) {
 		h.Halt(errors.Join(&control.CorruptError{What: "commit in several partitions"}, err))
 		return nil
 	}
-	if partitions[home] == nil {
+	if h.Partition(home) == nil {
 		return nil
 	}
-	to[0].Partition = partitions[home].Partition
+	to[0].Partition = h.Partition(home).Partition
 	for i, part := range c.Parts {
-		if p := partitions[part.Partition]; p != nil {
+		if p := h.Partition(part.Partition); p != nil {
 			to[i+1].Partition = p.Partition
 		}
+	}
+	for i := range min(len(to), usualParts) {
+		to[i].Scratch = &h.onePhase.parts[i]
 	}
 	reply, committed := space.ApplyOnePhase(c, to)
 	for i := range to {
@@ -71,7 +88,7 @@ func (h *FSM) applyOnePhase(partitions map[space.PartitionID]*Hosted, b []byte) 
 		if t := h.moves.tap.Load(); t != nil && t.Partition == p.ID() {
 			t.note(to[i].Now, space.AppendDecided(nil, c, i, reply, committed))
 		}
-		h.noteApplied(partitions[p.ID()])
+		h.noteApplied(h.Partition(p.ID()))
 	}
 	return reply
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -28,11 +29,13 @@ type commandPrefetcher struct {
 	looked   int                          // how many of commands are in use
 	ops      []space.Op                   // backing array for the Ops of commands
 	scratch  space.Scratch
+
+	participants []space.Participant // scratch memory for the header of a one-phase commit
 }
 
 // scan prefetches for the first of the remaining commands of a log entry, and returns how many it
 // covered. A command that does not decode is left for the partition to reject.
-func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*Hosted, commands [][]byte) (n int) {
+func (l *commandPrefetcher) scan(partitions *partitionTable, commands [][]byte) (n int) {
 	l.forget()
 	if len(commands) < PrefetchLeast {
 		return len(commands)
@@ -40,12 +43,15 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*Hosted, comma
 	if l.ops == nil {
 		l.ops = make([]space.Op, 0, PrefetchOps)
 	}
-	var first *space.Op // of the previous command; those of a hot-key batch all start with the same entry
+	var first []byte // the key that the previous command starts with, as all of a hot-key batch do
 	for ; n < min(len(commands), aheadCommands) && len(l.ops) < PrefetchOps/2; n++ {
 		b, c := commands[n], &l.commands[n]
 		parser := wire.NewParser(b)
-		p, _ := partitions[space.PartitionID(parser.Uvarint())], parser.Varint()
-		if p == nil || len(b) > aheadBytes {
+		home, _ := space.PartitionID(parser.Uvarint()), parser.Varint()
+		if home == severalPartitions {
+			home, l.participants = parseOnePhase(parser, l.participants[:0])
+		}
+		if partitions.get(home) == nil || len(b) > aheadBytes {
 			continue
 		}
 		c.Ops = l.ops[len(l.ops):]
@@ -54,18 +60,29 @@ func (l *commandPrefetcher) scan(partitions map[space.PartitionID]*Hosted, comma
 			continue
 		}
 		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), PrefetchOps)]
-		for i := range c.Ops {
-			if o := &c.Ops[i]; first == nil || !bytes.Equal(o.Key, first.Key) {
-				l.Add(p.Partition, o.Space, o.Key, true)
-			}
-		}
-		if len(c.Ops) > 0 {
-			first = &c.Ops[0]
+		l.add(partitions, home, c, first)
+		if i := slices.IndexFunc(c.Ops, func(o space.Op) bool { return len(o.Key) > 0 }); i >= 0 {
+			first = c.Ops[i].Key
 		}
 	}
 	l.Run()
 	l.looked = n
 	return n
+}
+
+// add prefetches the entries of a command, except those with the key known.
+func (l *commandPrefetcher) add(partitions *partitionTable, home space.PartitionID, c *space.Command, known []byte) {
+	p, parts := partitions.get(home), c.Parts
+	var last []byte // a check and a write of one entry usually follow each other
+	for i := range c.Ops {
+		if len(parts) > 0 && parts[0].Start == i {
+			p, parts = partitions.get(parts[0].Partition), parts[1:]
+		}
+		if o := &c.Ops[i]; p != nil && (i == 0 && len(o.Key) == 0 || len(o.Key) > 0 && !bytes.Equal(o.Key, known) && !bytes.Equal(o.Key, last)) {
+			l.Add(p.Partition, o.Space, o.Key, true)
+			last = o.Key
+		}
+	}
 }
 
 // apply applies the nth command of the last scan.

@@ -95,7 +95,7 @@ func (h *FSM) Restore(r io.Reader) (rest func() error, err error) {
 	}
 	if len(places) == 0 {
 		h.moves.replace(&moves)
-		h.partitions.Store(&m)
+		h.partitions.Store(m)
 		h.Restored()
 		return nil, nil
 	}
@@ -123,7 +123,7 @@ func (h *FSM) fill(m map[space.PartitionID]*Hosted, places []StoreRef) (rest fun
 			c.StoreBacked.Store(true)
 			m[p.ID()] = c
 		}
-		h.partitions.Store(&m)
+		h.partitions.Store(m)
 		h.Restored()
 		return nil
 	}

@@ -164,7 +164,7 @@ func (h *FSM) freeze(s *MoveStep) bool {
 	h.moves.frozen.Store(park(p, s.Move))
 	rest := maps.Clone(h.All())
 	delete(rest, s.Partition)
-	h.partitions.Store(&rest)
+	h.partitions.Store(rest)
 	h.Moved(s.Partition)
 	return true
 }
@@ -221,7 +221,7 @@ func (h *FSM) unpark(at *atomic.Pointer[Frozen], s *MoveStep, serves bool) bool 
 		}
 		all := maps.Clone(h.All())
 		all[p.ID()] = p.Hosted
-		h.partitions.Store(&all)
+		h.partitions.Store(all)
 	}
 	at.Store(nil)
 	h.Moved(p.ID())

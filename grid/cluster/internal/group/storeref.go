@@ -106,7 +106,7 @@ func (i *initialSnapshot) Export(w io.Writer) error {
 		return err
 	}
 	if len(i.places) == 0 {
-		i.fsm.partitions.Store(&i.made)
+		i.fsm.partitions.Store(i.made)
 	}
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
-	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // Invoke runs a handler until its transaction commits on the state that it read, and returns the
@@ -219,12 +218,11 @@ func spentReply() []byte {
 // caller nor the member.
 func (sc *Scheduler) runDetached(q *queuedCall, handle func() ([]space.Op, error)) ([]space.Op, error) {
 	var ops []space.Op
-	go func() {
-		stack.Reserve()
+	sc.cfg.Pool.Go(func() {
 		var err error
 		ops, err = handle()
 		q.finish(rpc.Outcome{Reply: []byte{}, Err: err})
-	}()
+	})
 	select {
 	case out := <-q.answer:
 		if out.Reply == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // Config is what a [Scheduler] needs from its member. All fields are required.
@@ -29,6 +30,8 @@ type Config struct {
 	AdmitDeadline func() time.Time
 	// Bus publishes the messages of handlers.
 	Bus *pubsub.Bus
+	// Pool runs the handlers of calls that are in no queue.
+	Pool *stack.Pool
 }
 
 // Leader is one leadership term of a replica. Values must be comparable, and equal only for the
