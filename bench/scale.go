@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/delay"
 	saleunit "github.com/spacegrid/spacegrid/internal/proof/sale"
 )
 
@@ -47,6 +48,10 @@ type ScaleConfig struct {
 	DrawIDs bool
 	// Work is the processor time for which the method computes; default none.
 	Work time.Duration
+	// Sink writes the sales to tables of a PostgreSQL server, in order. That server's processor time is not counted.
+	Sink bool
+	// Delay is a round trip that is added between members; default none.
+	Delay time.Duration
 	// Procs is GOMAXPROCS of every process, including this one while Scale runs; default 1.
 	Procs int
 	// Quota is the cores that each member and worker may use; default no limit.
@@ -99,6 +104,8 @@ func (c ScaleConfig) validate() error {
 		return fmt.Errorf("bench: a quota of %v cores (give %v to GOMAXPROCS, which is %d, or 0 for none)", c.Quota, scaleQuotaMin, c.Procs)
 	case c.Runs < 1 || c.Runs > runsMax:
 		return fmt.Errorf("bench: %d runs (give 1 to %d)", c.Runs, runsMax)
+	case len(c.Peers) > 0 && (c.Sink || c.Delay > 0):
+		return errors.New("bench: the peers sell without a sink and without a delay (give neither, or no peers)")
 	case len(c.Peers) > 0 && (c.Work > 0 || c.Quota > 0):
 		return errors.New("bench: the peers sell without work and without a quota (give 0 for both, or no peers)")
 	}
@@ -110,7 +117,7 @@ func (c ScaleConfig) validate() error {
 			return fmt.Errorf("bench: the program to compare with: %w", err)
 		}
 	}
-	return c.Load.withDefaults().validate()
+	return errors.Join(delay.Check(c.Delay), c.Load.withDefaults().validate())
 }
 
 // Scale measures a sale by a method on members and workers in processes of their own, and reports the processor
@@ -161,6 +168,12 @@ func (c ScaleConfig) describe(report *Report, hashes int) {
 	}
 	if c.DrawIDs {
 		report.notef("scale: the method draws the id of each order")
+	}
+	if c.Sink {
+		report.notef("scale: an ordered sink writes the sales to PostgreSQL, whose tables were verified too")
+	}
+	if c.Delay > 0 {
+		report.notef("scale: a round trip of %v is added between members", c.Delay)
 	}
 	if c.Quota > 0 {
 		report.notef("scale: each member and worker may use %v cores, and the caller has no quota", c.Quota)

@@ -59,6 +59,11 @@ func (s saleSetup) measure(ctx context.Context, l Load, turn int) (run *scaleRun
 	if err := g.writeStock(ctx); err != nil {
 		return nil, err
 	}
+	if s.cfg.Sink {
+		if err := g.startSink(ctx); err != nil {
+			return nil, fmt.Errorf("bench: start the sink: %w", err)
+		}
+	}
 	profiles := saleProfiler{dir: s.cfg.ProfileDir, prefix: fmt.Sprintf("%s.%s.run-%d", s.target, s.name(), turn+1), processes: g.processes}
 	if err := profiles.saveAllocations(ctx, "allocs-base"); err != nil {
 		return nil, err
@@ -88,6 +93,7 @@ type saleGrid struct {
 	stock     *grid.Space[saleunit.Stock]
 	orders    *grid.Space[saleunit.Order]
 	counts    saleCounts
+	sink      *saleSink // nil without ScaleConfig.Sink
 }
 
 // saleProcess is a member or a worker.
@@ -110,6 +116,9 @@ func (g *saleGrid) start(ctx context.Context) error {
 		addrs = append(addrs, plan.Listen)
 		_, err := g.launch(plan.Name, roleMember, plan.HTTP, func(dir string) []string {
 			plan.Dir, plan.Groups = filepath.Join(dir, "data"), g.cfg.Groups
+			if g.cfg.Delay > 0 { // only then, since the program of an older release lacks the flag
+				return append([]string{"--delay=" + g.cfg.Delay.String()}, ServeArgs(plan)[1:]...)
+			}
 			return ServeArgs(plan)[1:]
 		})
 		if err != nil {
@@ -136,6 +145,15 @@ func (g *saleGrid) start(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (g *saleGrid) startSink(ctx context.Context) error {
+	server, err := startPostgres(ctx, 1, 0, 0)
+	if err != nil {
+		return err
+	}
+	g.sink = &saleSink{server: server, client: g.client}
+	return g.sink.add(ctx)
 }
 
 func (g *saleGrid) startWorker(ctx context.Context, name string, members []string) error {
@@ -326,7 +344,10 @@ func (g *saleGrid) verify(ctx context.Context, unknown int64) error {
 			return fmt.Errorf("bench: read the orders: %w", err)
 		}
 	}
-	return a.check(g.counts.sold.Load(), unknown)
+	if err := a.check(g.counts.sold.Load(), unknown); err != nil || g.sink == nil {
+		return err
+	}
+	return g.sink.verify(context.WithoutCancel(ctx), g.counts.sold.Load(), unknown)
 }
 
 func (g *saleGrid) close() (err error) {
@@ -335,6 +356,9 @@ func (g *saleGrid) close() (err error) {
 	}
 	for _, p := range slices.Backward(g.processes) {
 		err = errors.Join(err, p.discard())
+	}
+	if g.sink != nil {
+		err = errors.Join(err, g.sink.server.close())
 	}
 	return err
 }

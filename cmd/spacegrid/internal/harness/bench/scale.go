@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/bench"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/internal/proof/delay"
 	"github.com/spacegrid/spacegrid/internal/proof/sale"
 	"github.com/spacegrid/spacegrid/internal/server/serve"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -58,6 +60,8 @@ or worker, which models a core for each process. It needs Linux.`,
 	p.IntVar(&cfg.Items, "items", 65_536, "stock entries, from which each sale draws one")
 	p.BoolVar(&hot, "hot", false, "all callers buy the same item")
 	p.BoolVar(&cfg.DrawIDs, "draw-ids", false, "the method draws the id of each order, instead of taking the caller's")
+	p.BoolVar(&cfg.Sink, "sink", false, "write the sales to tables of a PostgreSQL server, in order")
+	p.DurationVar(&cfg.Delay, "delay", 0, "round trip to add between members")
 	p.IntVar(&cfg.Procs, "gomaxprocs", 1, "GOMAXPROCS of the members, the workers and the caller")
 	p.Float64Var(&cfg.Quota, "quota", 0, "cores for each member and worker, such as 0.15; 0 is no quota")
 	p.StringVar(&cfg.Against, "against", "", "another build for the members and workers, measured in alternating pairs with this one")
@@ -72,12 +76,20 @@ or worker, which models a core for each process. It needs Linux.`,
 	return c
 }
 
-// saleCommand is the program that member.Main makes of the unit of bench scale, with that program's flags.
+// saleCommand is the program that member.Main makes of the unit of bench scale, with that program's flags. Before
+// them may stand --delay=DURATION.
 func saleCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: sale.Name, Short: "Run one member or worker of bench scale", Hidden: true, DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			p := &serve.Program{Process: serve.Process{Out: a.Err}, Units: []*processingunit.Unit{sale.Unit()}}
+			if len(args) > 0 && strings.HasPrefix(args[0], "--delay=") {
+				roundTrip, err := time.ParseDuration(strings.TrimPrefix(args[0], "--delay="))
+				if err != nil {
+					return err
+				}
+				p.Config.Tune, args = delay.Tune(roundTrip), args[1:]
+			}
 			program := p.Command()
 			program.SetArgs(append([]string{}, args...)) // nil would mean those of the process
 			return program.ExecuteContext(c.Context())
