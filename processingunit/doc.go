@@ -41,7 +41,7 @@
 // # Limitations
 //
 // A handler may use 4,096 keys and 8 MiB. A call that uses several raft groups takes a two-phase commit.
-// Keys that share a {tag} are always in one group.
+// Keys that share a {tag} are always in one group, and so are the request's key and those from grid.Tx.NewUUID.
 //
 // A member that lacks a unit still leads its partitions, and requests for them fail with
 // grid.ErrUnknownHandler. To shut a member down, close its grid, which transfers leadership. There

@@ -2,7 +2,6 @@ package examples
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 
@@ -64,7 +63,7 @@ func Example_modelling() {
 			if len(rented) >= 2 {
 				return Customer{}, processingunit.Refuse("%s has two bikes", r.Customer)
 			}
-			if err := rentals.In(tx).Write(Rental{ID: rand.Text(), Customer: r.Customer, Bike: r.Bike}); err != nil {
+			if err := rentals.In(tx).Write(Rental{ID: tx.NewUUID(), Customer: r.Customer, Bike: r.Bike}); err != nil {
 				return Customer{}, err
 			}
 			return customers.In(tx).Change(r.Customer, grid.Add("credit", -tariff.Cents).Min(0))
