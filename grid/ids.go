@@ -10,9 +10,10 @@ import (
 // is serial or an identity. They come from the table's sequence, so no other call and no SQL insert gets them. They
 // are neither consecutive nor ordered by time, and those that you do not use leave gaps.
 //
-// Members draw ids in blocks, so NextIDs rarely waits for the database. If it does, it fails with ErrUnavailable
-// after two seconds. It fails with ErrInvalid if the space has no sequence that the reader may use, or the grid
-// is below level 15. In a secured grid it takes the right write on the whole space.
+// Members take ids in blocks from a replicated reserve, so NextIDs needs the database only once that is used up. It then
+// fails with ErrUnavailable after two seconds. It fails with ErrInvalid if the space has no sequence that the reader
+// may use, the sequence is behind the rows, or the grid is below level 15. In a secured grid it takes the right write on
+// the whole space.
 func (g *Grid) NextIDs(ctx context.Context, spaceName string, n int) ([]int64, error) {
 	var self MemberID
 	if g.node != nil {

@@ -51,7 +51,7 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 		return err
 	}
 	add := &cluster.AddReader{Name: name, Kind: kind, Digest: source.Digest(config)}
-	if g.knownReader(name) == nil { // otherwise the control group compares the digests
+	if known := g.knownReader(name); known == nil || known.Declared() { // otherwise the control group compares the digests
 		if _, err := g.checkReader(ctx, add, config); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool)
 		return err
 	}
 	r := g.knownReader(name)
-	if r == nil {
+	if r == nil || r.Declared() {
 		return readers.NoReader(name)
 	}
 	alter := &control.AlterReader{To: cluster.AddReader{Name: name, Kind: r.Kind, Digest: source.Digest(config)}}

@@ -355,6 +355,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 		p.prep.results[i].Entries = p.prep.list(e.entry)
 	}
 	e.inserted = e.inserted || o.Mode == ModeInsert
+	e.noteDefaults(o.Value, nil)
 	if o.Flags&FlagKeepLease == 0 || !e.exists {
 		e.entry.Deadline = deadline
 	}
@@ -529,6 +530,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}
 	e.entry.Deadline = deadline
+	e.noteDefaults(nil, o.Mutations)
 	e.write(kind, changed)
 	p.prep.results[i].Count, p.prep.results[i].Version = count, unnumbered
 	if o.Flags&FlagReturn != 0 {
@@ -690,6 +692,7 @@ func (p *Partition) installEffect(x *effect, left int) {
 		if x.inserted && x.exists && !x.existed && p.Level() >= LevelTables {
 			ch.Extra = order.AppendInsert(ch.Extra)
 		}
+		ch.Extra = x.appendDefaulted(ch.Extra, p.Level())
 	}
 	if x.label != nil {
 		ch.Extra = x.label.appendField(ch.Extra)

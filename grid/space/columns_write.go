@@ -155,5 +155,8 @@ func (e *effect) completeStep(value []byte) []byte {
 	if !e.exists && e.space.def.Source.OnMiss {
 		return value
 	}
+	if e.defaulted == nil { // a change has noted them before it filled them in
+		e.noteDefaults(value, nil)
+	}
 	return e.space.columns.completed(e.valueBefore(e.place.Deleted != 0), value)
 }

@@ -86,6 +86,8 @@ type effect struct {
 	token    Token  // of that claim, once installed
 	label    *Label // for its change; may be nil
 	place    order.Place
+	// defaulted is nil unless the entry is new, and has got constant defaults.
+	defaulted *defaultedFields
 	// removedLast says that the last write with a place was a removal. For inseparable, see addPlace.
 	removedLast, inseparable bool
 

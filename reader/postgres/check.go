@@ -66,6 +66,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 	resolved := *db.config
 	resolved.Tables = nil
 	var descriptions []source.Description
+	surveys := db.survey(ctx, tables)
 	for i, t := range tables {
 		if t == nil {
 			continue
@@ -84,10 +85,10 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		d.Limits, err = c.limitsOf(t.codec.Table)
 		p.add(err)
 		p.add(t.checkIndexes())
-		d.Notes, err = db.notesOn(ctx, t)
+		d.Notes, err = surveys[i].notes, surveys[i].notesErr
 		p.add(err)
 		// checkPrerequisites has reported a missing right, with its GRANT.
-		if d.Rows, d.Bytes, err = db.estimate(ctx, t); sqlState(err) != insufficientPrivilege || len(p) == 0 {
+		if d.Rows, d.Bytes, err = surveys[i].rows, surveys[i].bytes, surveys[i].sizeErr; sqlState(err) != insufficientPrivilege || len(p) == 0 {
 			p.add(err)
 		}
 		resolved.Tables, descriptions = append(resolved.Tables, c), append(descriptions, d)
@@ -141,14 +142,12 @@ func (db *database) checkPrerequisites(ctx context.Context, s *server, tables []
 	if slices.ContainsFunc(db.config.Tables, func(t tableConfig) bool { return !t.followed() }) {
 		p.add(s.checkWriteBack())
 	}
-	for _, t := range tables {
-		if t != nil {
-			p.add(db.checkRights(ctx, s, t))
+	p.add(eachTable(tables, func(t *table) error {
+		if t.followed() {
+			return db.checkRights(ctx, s, t)
 		}
-		if t != nil && !t.followed() {
-			p.add(t.checkWritable(ctx, db.pool))
-		}
-	}
+		return errors.Join(db.checkRights(ctx, s, t), t.checkWritable(ctx, db.pool))
+	}))
 	return p.err()
 }
 

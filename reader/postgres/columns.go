@@ -45,6 +45,7 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
+	db.describeAll(ctx)
 	layouts := make([]source.Layout, len(stamps))
 	for i, stamp := range stamps {
 		t := db.described[i].Load()

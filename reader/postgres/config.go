@@ -47,6 +47,8 @@ type tableConfig struct {
 	Key     []string       `yaml:"key,flow"`
 	Columns []columnConfig `yaml:"columns,omitempty"`
 	Indexes []indexConfig  `yaml:"indexes"` // nil takes the table's; an empty list is none
+	// IDReserve is nil for defaultIDReserve.
+	IDReserve *int `yaml:"id_reserve,omitempty"`
 
 	quoted string // Table, for a statement
 }
@@ -97,6 +99,7 @@ func parseConfig(text string) (*config, error) {
 		t.quoted = name.Sanitize()
 		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(name[len(name)-1])), cmp.Or(t.Owner, source.OwnerDatabase)
 		t.validate(&p)
+		t.validateIDReserve(&p)
 		if slices.ContainsFunc(c.Tables[:i], func(u tableConfig) bool { return u.Space == t.Space }) {
 			p.addf("table %s: space %s is used twice; give each table its own", t.Table, t.Space)
 		}

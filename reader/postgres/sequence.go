@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -17,7 +18,10 @@ const sequenceLimitExceeded = "2200H"
 // sequenceQuery finds the sequence from which the column $2 of the table $1 takes its values: that of an
 // identity, or the one in a default that is only a call of nextval, as for serial.
 const sequenceQuery = `
-SELECT format('%I.%I', nspname, s.relname), has_sequence_privilege(s.oid, 'USAGE, UPDATE'), quote_ident(current_user)
+SELECT format('%I.%I', nspname, s.relname), has_sequence_privilege(s.oid, 'USAGE, UPDATE'), quote_ident(current_user),
+	seqstart, seqincrement, seqcycle, least(seqmax, CASE atttypid WHEN 'int2'::regtype THEN 32767 WHEN 'int4'::regtype THEN 2147483647 END),
+	CASE WHEN has_sequence_privilege(s.oid, 'USAGE, SELECT') THEN pg_sequence_last_value(s.oid) END,
+	has_sequence_privilege(s.oid, 'USAGE, SELECT'), atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype, 'numeric'::regtype)
 FROM pg_attribute a
 LEFT JOIN pg_attrdef d ON adrelid = attrelid AND adnum = attnum
 JOIN pg_class s ON s.relkind = 'S' AND s.oid = CASE
@@ -25,7 +29,8 @@ JOIN pg_class s ON s.relkind = 'S' AND s.oid = CASE
 	ELSE (SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass
 		AND pg_get_expr(adbin, adrelid) = format('nextval(%L::regclass)', refobjid::regclass) LIMIT 1) END
 JOIN pg_namespace n ON n.oid = s.relnamespace
-WHERE attrelid = $1 AND attname = $2`
+JOIN pg_sequence ON seqrelid = s.oid
+WHERE attrelid = $1::text::regclass AND attname = $2`
 
 // drawQuery draws $2 values from the sequence $1. Its commit waits for the log, or a crash of the server
 // could take the sequence back to values that the grid has used.
@@ -33,11 +38,21 @@ const drawQuery = `
 SELECT ARRAY(SELECT nextval($1::text::regclass) FROM generate_series(1, $2::int)),
 	CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'local', true) END`
 
+// rowsQuery returns, in order, those of the ids $1 that the key %[2]s of the table %[1]s has.
+const rowsQuery = `SELECT ARRAY(SELECT t.%[2]s::bigint FROM %[1]s t WHERE t.%[2]s = ANY ($1::bigint[]) ORDER BY 1)`
+
 // sequence is the sequence of a table's key.
 type sequence struct {
 	name   string // quoted for SQL, like role
 	usable bool
 	role   string
+
+	start, step int64
+	max         int64 // that the key can hold too
+	cycles      bool
+	last        *int64 // nil before the first value, and unless the role may read it
+	readable    bool
+	numeric     bool // the key can be compared with its values
 }
 
 var _ source.Sequencer = (*database)(nil)
@@ -45,42 +60,52 @@ var _ source.Sequencer = (*database)(nil)
 // NextIDs implements source.Sequencer.
 func (db *database) NextIDs(ctx context.Context, table, n int) ([]int64, error) {
 	c := &db.config.Tables[table]
-	described, err := pgtable.Describe(ctx, db.pool, c.Table)
+	s, err := db.usableSequence(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	s, err := db.sequenceOf(ctx, described, c.Key)
-	if err != nil {
-		return nil, err
+	var ids, taken []int64
+	err = db.pool.QueryRow(ctx, drawQuery, s.name, n).Scan(&ids, nil)
+	if err == nil && s.numeric {
+		err = db.pool.QueryRow(ctx, fmt.Sprintf(rowsQuery, c.quoted, quote(c.Key[0])), ids).Scan(&taken)
 	}
-	if !s.usable {
-		return nil, fmt.Errorf("%w: the reader's role may not use the sequence of %s; run: %s", source.ErrNoIDs, described, s.grant())
-	}
-	var ids []int64
-	switch err := db.pool.QueryRow(ctx, drawQuery, s.name, n).Scan(&ids, nil); {
+	switch {
 	case sqlState(err) == sequenceLimitExceeded:
-		return nil, fmt.Errorf("%w: sequence %s has reached its end; widen it and the key of %s", source.ErrNoIDs, s.name, described)
+		return nil, fmt.Errorf("%w: sequence %s has reached its end; widen it and the key of %s", source.ErrNoIDs, s.name, c.Table)
 	case err != nil:
-		return nil, fmt.Errorf("draw ids for %s: %w", described, err)
+		return nil, fmt.Errorf("draw ids for %s: %w", c.Table, err)
+	case len(taken) >= len(ids):
+		return nil, fmt.Errorf("%w: sequence %s is behind the rows of %s; run: SELECT setval('%s', max(%s)::bigint) FROM %s;",
+			source.ErrNoIDs, s.name, c.Table, strings.ReplaceAll(s.name, "'", "''"), quote(c.Key[0]), c.quoted)
 	}
-	return ids, nil
+	return slices.DeleteFunc(ids, func(id int64) bool { _, found := slices.BinarySearch(taken, id); return found }), nil
+}
+
+// usableSequence is sequenceOf for a sequence that the role must be able to use.
+func (db *database) usableSequence(ctx context.Context, c *tableConfig) (*sequence, error) {
+	s, err := db.sequenceOf(ctx, c, c.Key)
+	if err == nil && !s.usable {
+		err = fmt.Errorf("%w: the reader's role may not use the sequence of %s; run: %s", source.ErrNoIDs, c.Table, s.grant())
+	}
+	return s, err
 }
 
 // sequenceOf fails with source.ErrNoIDs unless the key is one column with a sequence.
-func (db *database) sequenceOf(ctx context.Context, t *pgtable.Table, key []string) (s sequence, err error) {
-	if len(key) == 1 {
-		err = db.pool.QueryRow(ctx, sequenceQuery, t.OID, key[0]).Scan(&s.name, &s.usable, &s.role)
+func (db *database) sequenceOf(ctx context.Context, c *tableConfig, key []string) (s *sequence, err error) {
+	if s = new(sequence); len(key) == 1 {
+		err = db.pool.QueryRow(ctx, sequenceQuery, c.quoted, key[0]).Scan(
+			&s.name, &s.usable, &s.role, &s.start, &s.step, &s.cycles, &s.max, &s.last, &s.readable, &s.numeric)
 	}
 	switch {
 	case len(key) != 1, errors.Is(err, pgx.ErrNoRows):
-		return s, fmt.Errorf("%w: %s has no sequence for its key; give the entry a key", source.ErrNoIDs, t)
+		return nil, fmt.Errorf("%w: %s has no sequence for its key; give the entry a key", source.ErrNoIDs, c.Table)
 	case err != nil:
-		return s, fmt.Errorf("find the sequence of %s: %w", t, err)
+		return nil, fmt.Errorf("find the sequence of %s: %w", c.Table, err)
 	}
 	return s, nil
 }
 
-func (s sequence) grant() string {
+func (s *sequence) grant() string {
 	return fmt.Sprintf("GRANT USAGE ON SEQUENCE %s TO %s;", s.name, s.role)
 }
 
@@ -91,7 +116,7 @@ func (db *database) ownedNotes(ctx context.Context, tables []*table) (notes []st
 		return nil
 	}
 	for _, t := range tables {
-		if s, err := db.sequenceOf(ctx, t.codec.Table, t.keyColumns()); err == nil { // it is only advice
+		if s, err := db.sequenceOf(ctx, &tableConfig{Table: t.Table, quoted: t.codec.Table.SQL()}, t.keyColumns()); err == nil { // it is only advice
 			notes = append(notes, "  "+s.grant()+" -- for writes without a key")
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -38,13 +39,16 @@ func TestWritesWithoutKeys(t *testing.T) {
 	}
 }
 
-// A drawn id never replaces an entry, and a table without a sequence says so.
+// A drawn id never replaces a row or an entry, and a table without a sequence says so.
 func TestIDsThatCannotBeUsed(t *testing.T) {
 	s := newShop(t, "CREATE TABLE orders (id serial PRIMARY KEY, via text); INSERT INTO orders VALUES (1, 'explicit'); CREATE TABLE plain (id int PRIMARY KEY)")
 	s.read("{table: orders, owner: grid}, {table: plain, owner: grid}")
 	_, answer := s.http("POST", "orders/entries", `{"via":"drawn"}`)
+	s.mentions(answer, `"key":"2"`)
+	s.http("POST", "orders/entries", `{"id":3,"via":"chosen"}`)
+	_, answer = s.http("POST", "orders/entries", `{"via":"drawn"}`)
 	s.mentions(answer, "EXISTS")
-	s.wantInTable("SELECT via FROM orders", "explicit")
+	s.wantInTable("SELECT string_agg(via, ' ' ORDER BY id) FROM orders", "explicit drawn chosen")
 	status, answer := s.http("POST", "plain/entries", `{}`)
 	if s.mentions(answer, "has no sequence"); status != http.StatusBadRequest {
 		t.Errorf("status %d", status)
@@ -91,13 +95,14 @@ func TestIDsInTransactions(t *testing.T) {
 	s.wantInTable("SELECT count(DISTINCT parent) FROM lines JOIN notes ON notes.id = parent", strconv.Itoa(2*writers*each))
 }
 
-// A block outlasts a crash of the database, which does not give its ids out again.
+// A reserve outlasts a crash of the database, which does not give its ids out again. Its end raises an alarm, and every
+// port names the database.
 func TestIDsAndAnOutage(t *testing.T) {
 	own := postgrestest.Shared{Settings: []string{"synchronous_commit = off", "wal_writer_delay = 10s"}}
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server := own.Server(t)
 	s := openShop(t, server, "SET synchronous_commit = on; CREATE TABLE notes (id serial PRIMARY KEY, text text)", grid.Config{})
-	s.read("{table: notes, owner: grid}")
+	s.read("{table: notes, owner: grid, id_reserve: 500}")
 	s.must(s.g.FlushSink(s.bounded(), "shop"))
 	notes := spaceOf[note](s, "notes")
 	last, err := notes.NextID(s.bounded())
@@ -105,12 +110,17 @@ func TestIDsAndAnOutage(t *testing.T) {
 	for id := last; err == nil; id, err = notes.NextID(s.bounded()) {
 		last = id
 	}
-	if s.mentions(err.Error(), "nothing was written"); last < 2 || !errors.Is(err, grid.ErrUnavailable) {
+	if s.mentions(err.Error(), "nothing was written", "the database of reader shop"); last < 500 || !errors.Is(err, grid.ErrUnavailable) {
 		t.Errorf("after id %d: %v", last, err)
 	}
+	_, answer := s.http("POST", "notes/entries", `{"text":"late"}`)
+	s.mentions(answer, "the database of reader shop")
+	s.mentions(fmt.Sprint(s.redis.Do(s.bounded(), "SPACE.WRITE", "notes", "JSON", `{"text":"late"}`).Err()), "no ids in reserve")
+	s.eventually("the alarm", func() bool { return strings.Contains(s.reader().IDTrouble, "table notes has 0 of 500 left") })
 	s.must(server.Restart())
 	if again := s.sql(fmt.Sprintf("SELECT nextval('notes_id_seq') <= %d", last)); again != "f" {
 		t.Errorf("the database gives out an id up to %d again", last)
 	}
 	s.eventually("ids", func() bool { _, err := notes.NextID(s.bounded()); return err == nil })
+	s.eventually("the end of the alarm", func() bool { return s.reader().IDTrouble == "" })
 }

@@ -112,19 +112,7 @@ func (s *snapshot) begin(ctx context.Context, db *database, exported string) (er
 	if s.tables, err = db.describeTables(ctx, s.conn, describeCurrent, anyTable); err != nil {
 		return err
 	}
-	for _, t := range s.tables {
-		var rewritten bool
-		if _, err = s.conn.Exec(ctx, t.selectAll()+" LIMIT 0"); err == nil {
-			err = s.conn.QueryRow(ctx, rewrittenQuery, t.codec.Table.OID).Scan(&rewritten)
-		}
-		if err != nil {
-			return fmt.Errorf("read %s: %w", t, err)
-		}
-		if rewritten {
-			return fmt.Errorf("%s was rewritten while the snapshot began; try again", t)
-		}
-	}
-	return nil
+	return s.lockTables(ctx)
 }
 
 // Position implements source.Snapshot.

@@ -89,6 +89,8 @@ type database struct {
 	described []atomic.Pointer[table]
 	// limits has a knownLimits for the index of each table that Limits has read.
 	limits sync.Map
+	// warmed guards describeAll.
+	warmed sync.Once
 }
 
 // open does not connect. Its errors do not repeat the connection string.

@@ -141,6 +141,8 @@ func (p *plan) add(s *step) error {
 		return &fault{"", "the table has a row with this key that the reader's where leaves out, and it is not overwritten (delete the entry, and use another key)"}
 	case s.ifAbsent && was.exists:
 		return errRowExists
+	case was.exists:
+		p.guardDefaults(s)
 	}
 	inserts := s.kind != stepUpdate && !was.exists
 	row, err := p.o.encodeMigrated(s, inserts)

@@ -30,6 +30,8 @@ type step struct {
 	reason string  // of a stepRefused
 	// ifAbsent says of a stepCreate that the client has asked for an insert, so no row is overwritten.
 	ifAbsent bool
+	// defaulted is the change that has given the entry of a stepCreate its defaults, or nil: see guardDefaults.
+	defaulted *space.Change
 	// position orders the steps of a transaction, or of all dead letters.
 	position uint64
 }
@@ -107,6 +109,7 @@ func (s *step) classify(refusals map[datapump.LetterID]string) bool {
 		s.kind = stepDelete
 	case c.Op == space.Written:
 		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra)
+		s.defaulted = defaultedBy(c)
 	case c.Before == nil:
 		s.kind = stepUpsert
 	default:
@@ -144,7 +147,7 @@ func fold(steps []step, next step, ofReader bool) []step {
 	case next.kind == stepUpdate && last.kind == stepUpdate:
 		next.before = last.before
 	case last.kind == stepCreate:
-		next.kind, next.ifAbsent = stepCreate, last.ifAbsent
+		next.kind, next.ifAbsent, next.defaulted = stepCreate, last.ifAbsent, last.defaulted
 	default:
 		next.kind, next.ifAbsent = stepUpsert, false
 	}
@@ -168,7 +171,7 @@ func wholeRows(steps []step) []step {
 func forced(steps []step) []step {
 	steps = wholeRows(steps)
 	for i := range steps {
-		steps[i].ifAbsent = false
+		steps[i].ifAbsent, steps[i].defaulted = false, nil
 	}
 	for _, s := range exposedRows(steps) {
 		steps = append(steps, step{item: s.item, kind: stepUpsert, layout: s.layout})

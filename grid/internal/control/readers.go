@@ -44,8 +44,8 @@ type Reader struct {
 // as one change. Adding an equal reader again succeeds.
 type AddReader struct {
 	Name, Kind, Config, Digest string
-	// Spaces are definitions whose Source has ReadOnly and OnMiss. Of a space that exists, only those
-	// two fields are used.
+	// Spaces are definitions whose Source has ReadOnly and OnMiss. A space that exists gets those
+	// two fields, and what Adopted adds.
 	Spaces []space.Definition
 	// SinkKind and SinkConfig define the sink of the spaces that are not ReadOnly.
 	SinkKind, SinkConfig string
@@ -69,6 +69,10 @@ func (*AddReader) kind() commandKind    { return kindAddReader }
 func (*RemoveReader) kind() commandKind { return kindRemoveReader }
 
 func (c *AddReader) apply(d *draft) Reply {
+	if c.Kind == KindDeclared && d.Level >= space.LevelSharedTables {
+		return c.declare(d)
+	}
+	d.withdraw(c.Name)
 	if i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Name == c.Name }); i >= 0 {
 		if r := &d.Readers[i]; r.Kind == c.Kind && r.Digest == c.Digest && !r.Removing {
 			return Reply{}
@@ -201,7 +205,7 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 	if problem != "" {
 		return refuse(CodeInvalid, "space %q %s", def.Name, problem)
 	}
-	return d.setCheckedSource(old, def.Source)
+	return d.setCheckedSource(d.adopt(old, def), def.Source)
 }
 
 func (d *draft) setSource(id space.ID, source space.Source) {
@@ -216,7 +220,7 @@ func (c *RemoveReader) apply(d *draft) Reply {
 		return Reply{}
 	}
 	d.Readers, d.changed = slices.Clone(d.Readers), true
-	if !c.Finish {
+	if !c.Finish && (!d.Readers[i].Declared() || d.Level < space.LevelSharedTables) {
 		d.Readers[i].Removing = true
 		return Reply{}
 	}

@@ -32,7 +32,9 @@ func (c *CreateSpace) apply(d *draft) Reply {
 	if r := d.checkSpaceCount(1); r.Code != OK {
 		return r
 	}
-	return Reply{Space: d.addSpace(&def)}
+	id := d.addSpace(&def)
+	d.bindDeclared(def.Name)
+	return Reply{Space: id}
 }
 
 // checkSpaceCount refuses n more spaces if that would exceed a limit.

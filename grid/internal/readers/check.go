@@ -53,14 +53,14 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			old = r
 		}
 	}
-	db, err := m.openWith(q.Kind, source.Settings{Name: q.Reader, Config: q.Config, Previous: old.Config})
+	db, err := m.openWith(q.Kind, source.Settings{Name: q.Reader, Config: q.Config, Previous: storedConfig(&old)})
 	if err != nil {
 		return nil, invalid(err)
 	}
 	defer m.close(db)
 	config, described, err := db.Check(ctx)
 	if err == nil {
-		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described))
+		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described), m.checkOwned(ctx, db, q.Reader))
 	}
 	if err != nil {
 		return nil, invalid(errors.New(err.Error())) // all problems, not only the first that has a code
@@ -77,8 +77,8 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			return nil, err
 		}
 		c.Spaces, c.Notes = append(c.Spaces, space.AppendDefinition(nil, &def)), append(c.Notes, d.Notes...)
-		if have, exists := m.router.State().Space(t.Space); exists && have.Source.Number == 0 {
-			c.Notes = append(c.Notes, keptDefinition(have, &def, d.UUIDs)...)
+		if have, exists := m.router.State().Space(t.Space); exists && !filled(m.router.State(), have) {
+			c.Notes = append(c.Notes, keptDefinition(have, &def, d.UUIDs, m.router.State().Level)...)
 		}
 	}
 	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {
@@ -126,7 +126,7 @@ func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described
 	for i, t := range tables {
 		d := &described[i]
 		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
-		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && def.Source.Number != 0 { // the latter is in memory already
+		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && filled(m.router.State(), def) { // the latter is in memory already
 			continue
 		}
 		if total += size; size > largest {

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
-// keptDefinition returns notes on what an existing space lacks of the definition that a reader would give a new one. The reader
-// does not add it, because declared types can refuse writes of the program that has created the space. uuids
-// names the fields that the table fills with UUIDs.
-func keptDefinition(have, want *space.Definition, uuids []string) (notes []string) {
+// keptDefinition returns notes on what an existing space will still lack of the definition that a reader would give a new
+// one: see control.Adopted. uuids names the fields that the table fills with UUIDs.
+func keptDefinition(have, want *space.Definition, uuids []string, level space.Level) (notes []string) {
+	have = control.Adopted(have, want, level)
 	var indexes, fields, inexact []string
 	for _, x := range want.Indexes {
 		serves := func(y space.Index) bool { return slices.Equal(x.Fields, y.Fields) && (y.Ordered || !x.Ordered) }
@@ -43,8 +44,8 @@ func keptDefinition(have, want *space.Definition, uuids []string) (notes []strin
 	}
 	undeclared := slices.DeleteFunc(slices.Clone(uuids), func(name string) bool { return declares(have, name) })
 	if len(undeclared) > 0 {
-		notes = append(notes, fmt.Sprintf("space %s gets the UUIDs of %s as strings; give a Go field for them the tag option text, "+
-			"or it is written as bytes, and filters miss those entries", have.Name, strings.Join(undeclared, ", ")))
+		notes = append(notes, fmt.Sprintf("space %s gets the UUIDs of %s as strings; a Go field for them that lacks the tag option text "+
+			"is written as bytes, and filters miss those entries", have.Name, strings.Join(undeclared, ", ")))
 	}
 	if missing := fieldsWithoutColumn(have, want); len(missing) > 0 {
 		notes = append(notes, fmt.Sprintf("space %s declares %s, for which the reader has no column, so Go reads zero there in every "+

@@ -31,10 +31,10 @@ type idSource struct {
 	config string
 }
 
-// drawFunc draws n ids from the database.
+// drawFunc returns 1 to n ids that nobody else gets.
 type drawFunc func(ctx context.Context, n int) ([]int64, error)
 
-// idBlocks hands out ids from blocks that it has drawn from sequences. It prefetches the next block when half of
+// idBlocks hands out ids from blocks that it has drawn from reserves or sequences. It prefetches the next block when half of
 // one is used, so a request rarely waits for the database. A space has one draw in flight at a time. The zero
 // value is ready.
 type idBlocks struct {
@@ -48,9 +48,20 @@ type idBlocks struct {
 
 type idBlock struct {
 	source idSource
-	ids    []int64
+	ids    idList
 	size   int
 	last   *idDraw // nil before the first
+}
+
+// idList is the ids that a member may give out for one space.
+type idList []int64
+
+// take removes and returns the first n ids, or nil if there are fewer.
+func (l *idList) take(n int) (ids []int64) {
+	if len(*l) >= n {
+		ids, *l = (*l)[:n:n], (*l)[n:]
+	}
+	return ids
 }
 
 // idDraw is one query. The lock of idBlocks guards ended and err.
@@ -93,9 +104,7 @@ func (b *idBlocks) tryTake(ctx context.Context, from idSource, n int, draw drawF
 		block = &idBlock{source: from, size: minIDBlock}
 		b.blocks[from.space] = block
 	}
-	if len(block.ids) >= n {
-		ids, block.ids = block.ids[:n:n], block.ids[n:]
-	}
+	ids = block.ids.take(n)
 	if (ids == nil || len(block.ids) < block.size/2) && block.mayDraw() {
 		b.startDraw(ctx, block, n, draw)
 	}
@@ -109,7 +118,7 @@ func (b *idBlock) mayDraw() bool {
 	return b.last == nil || !b.last.ended.IsZero() && (b.last.err == nil || time.Since(b.last.ended) >= idRetryPause)
 }
 
-// startDraw extends a block by at least n ids. The draw outlives the request that started it.
+// startDraw extends a block, by at least n ids if they can be had. The draw outlives the request that started it.
 func (b *idBlocks) startDraw(ctx context.Context, block *idBlock, n int, draw drawFunc) {
 	if last := block.last; last != nil && last.err == nil && time.Since(last.ended) < idBlockTime {
 		block.size = min(2*block.size, maxIDBlock)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
@@ -15,6 +16,12 @@ import (
 
 // DoIDs is the verb of a handle.IDRequest, which is answered with a list of ids.
 const DoIDs = handle.DoIDs
+
+const (
+	// reserveTimeout limits taking a block from a reserve. sequencePatience is how long that waits for the database.
+	reserveTimeout   = 5 * time.Second
+	sequencePatience = 500 * time.Millisecond
+)
 
 // nextIDs answers a request with DoIDs from this member's block for the space.
 func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) {
@@ -31,16 +38,23 @@ func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) 
 			return nil, noIDs(fmt.Sprintf("space %q has no sequence, because no reader with owner: grid fills it", q.Space))
 		}
 	}
+	if reader.Declared() {
+		return nil, &space.Error{
+			Code: space.CodeLoading, Detail: fmt.Sprintf("space %q waits for reader %s and its database", q.Space, reader.Name),
+			Hint: "nothing was written; spacegrid doctor shows why",
+		}
+	}
 	ids, err := m.ids.take(ctx, idSource{def.ID, reader.Number, reader.Config}, q.Count, func(ctx context.Context, n int) ([]int64, error) {
-		return m.drawIDs(ctx, reader, q.Space, n)
+		return m.drawIDs(ctx, reader, def, n)
 	})
 	switch {
 	case errors.Is(err, source.ErrNoIDs):
 		return nil, noIDs(err.Error())
 	case err != nil: // it may name hosts and roles, so it goes only to the log
 		return nil, &space.Error{
-			Code: space.CodeUnreachable, Detail: fmt.Sprintf("space %q: the database has not given new ids in time", q.Space),
-			Hint: fmt.Sprintf("nothing was written; retry, or see the log of member %s", m.Node.Name()),
+			Code:   space.CodeUnreachable,
+			Detail: fmt.Sprintf("space %q has no ids in reserve, and the database of reader %s has not given new ones in time", q.Space, reader.Name),
+			Hint:   fmt.Sprintf("nothing was written; bring the database back, and retry (the log of member %s has the cause)", m.Node.Name()),
 		}
 	}
 	return ids, nil
@@ -57,20 +71,64 @@ func (m *Manager) ownerOf(name string) (*space.Definition, *cluster.Reader) {
 	return def, &state.Readers[at]
 }
 
-func (m *Manager) drawIDs(ctx context.Context, reader *cluster.Reader, spaceName string, n int) (ids []int64, err error) {
-	_, db, err := m.finder(reader)
-	if err == nil {
-		sequencer, ok := db.Source.(source.Sequencer)
-		table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == spaceName })
-		if !ok || table < 0 {
-			return nil, fmt.Errorf("%w: space %q has no sequence; give the entry a key", source.ErrNoIDs, spaceName)
+// drawIDs returns 1 to n ids for this member's block: from the table's reserve, or else from the database.
+func (m *Manager) drawIDs(ctx context.Context, reader *cluster.Reader, def *space.Definition, n int) (ids []int64, err error) {
+	defer func() {
+		if err != nil && !errors.Is(err, source.ErrNoIDs) && !errors.Is(err, context.Canceled) {
+			m.Logger.Warn("drawing ids from the database failed", "reader", reader.Name, "space", def.Name, "err", err)
 		}
-		ids, err = sequencer.NextIDs(ctx, table, n)
+	}()
+	_, db, err := m.finder(reader)
+	if err != nil {
+		return nil, err
 	}
-	if err != nil && !errors.Is(err, source.ErrNoIDs) && !errors.Is(err, context.Canceled) {
-		m.Logger.Warn("drawing ids from the database failed", "reader", reader.Name, "space", spaceName, "err", err)
+	sequencer, ok := db.Source.(source.Sequencer)
+	table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == def.Name })
+	if !ok || table < 0 {
+		return nil, fmt.Errorf("%w: space %q has no sequence; give the entry a key", source.ErrNoIDs, def.Name)
 	}
-	return ids, err
+	reserve := newIDReserve()
+	if from, ok := sequencer.(source.Reserver); ok && m.router.State().Level >= space.LevelSharedTables {
+		switch taken, rest, err := takeReserved(ctx, newIDStore(m.router, def), from, table, n); {
+		case err != nil:
+			m.Logger.Warn("the reserve of ids is unavailable, so the database is asked", "reader", reader.Name, "space", def.Name, "err", err)
+		case len(taken) > 0:
+			return taken, nil
+		default:
+			reserve = rest
+		}
+	}
+	if ids, err = sequencer.NextIDs(ctx, table, n); err != nil {
+		return nil, err
+	}
+	if ids = slices.DeleteFunc(ids, func(id int64) bool { return id <= reserve.Given }); len(ids) == 0 {
+		return nil, fmt.Errorf("%w: sequence %s has been set back below ids that the grid has given out; run: SELECT setval('%[2]s', %d);",
+			source.ErrNoIDs, reserve.Sequence, reserve.Given)
+	}
+	return ids, nil
+}
+
+// takeReserved takes up to n ids from a reserve, and returns what is left of it. If the database answers in time, the
+// reserve is first compared with its sequence, so that a setval takes effect with the next block.
+func takeReserved(ctx context.Context, store *idStore, from source.Reserver, table, n int) (ids []int64, rest *idReserve, err error) {
+	ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
+	defer cancel()
+	asking, stop := context.WithTimeout(ctx, sequencePatience)
+	defer stop()
+	rest, err = store.update(ctx, func(r *idReserve) bool {
+		if ids = nil; len(r.Ranges) == 0 {
+			return false
+		}
+		switch sequence, err := from.Sequence(asking, table, r.Ranges); {
+		case errors.Is(err, source.ErrNoIDs):
+			return false
+		case err == nil && r.follow(&sequence):
+			return true
+		}
+		ids = r.take(n)
+		return true
+	})
+	return ids, rest, err
 }
 
 func noIDs(detail string) error {

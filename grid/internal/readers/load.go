@@ -43,11 +43,7 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 	}
 	r.progress.update(func(s *overview.Reader) { s.State = overview.ReaderLoading })
 	var estimating sync.WaitGroup
-	estimating.Go(func() {
-		if _, described, err := db.Check(ctx); err == nil { // only for the progress; the snapshot reports what is wrong
-			r.progress.setEstimates(described)
-		}
-	})
+	estimating.Go(func() { r.progress.setEstimates(db.estimateRows(ctx)) })
 	err := r.prepareSink(ctx, db, w, todo)
 	if estimating.Wait(); err != nil {
 		return err
@@ -66,6 +62,21 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 	}
 	err = r.loadSnapshot(ctx, db, w, snapshot, todo, restart)
 	return errors.Join(err, snapshot.Close())
+}
+
+// estimateRows returns about how many rows each table has, or nil. That is only for the progress, so it leaves it to the
+// snapshot to report what is wrong.
+func (db *database) estimateRows(ctx context.Context) (rows []int64) {
+	if estimator, ok := db.Source.(source.Estimator); ok {
+		rows, _ = estimator.EstimateRows(ctx)
+		return rows
+	}
+	if _, described, err := db.Check(ctx); err == nil {
+		for i := range described {
+			rows = append(rows, described[i].Rows)
+		}
+	}
+	return rows
 }
 
 // prepareSink readies the sink for the load of tables that the grid owns. The resync makes it accept

@@ -361,7 +361,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, reader := range m.router.State().Readers {
-		s := overview.Reader{Name: reader.Name}
+		s := unhostedStatus(&reader)
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
 			if r.reader.Config != reader.Config || r.pause != pauseOf(m.router.State(), &reader) {

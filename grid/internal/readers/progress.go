@@ -136,10 +136,10 @@ func (p *progress) setTables(tables []source.Table) {
 	})
 }
 
-func (p *progress) setEstimates(tables []source.Description) {
+func (p *progress) setEstimates(rows []int64) {
 	p.update(func(s *overview.Reader) {
-		for i := range tables {
-			s.Tables[i].Estimate = tables[i].Rows
+		for i := range rows {
+			s.Tables[i].Estimate = rows[i]
 		}
 	})
 }

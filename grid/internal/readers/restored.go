@@ -18,6 +18,7 @@ import (
 // look-up would return rows that a sink has yet to bring up to date.
 
 // Reloading is the text of a sink that is pending only while its reader empties its spaces. It has no backup to catch up from.
+// It needs space.LevelTables.
 const Reloading = "grid: the reader is emptying its spaces, to load them from the tables"
 
 // pause says whether a reader has been waiting since a restore, and whether it must reload its tables first.
@@ -66,6 +67,9 @@ func (m *Manager) resume(ctx context.Context, q *Request) error {
 	}
 	stopped := q.Do == source.DoReload && reader.Sink != 0 && !pauseOf(m.router.State(), reader).paused &&
 		source.CheckMissed(ctx, m.Grid.FlushSink, reader.Name) != nil
+	if level := m.router.State().Level; stopped && level < space.LevelTables { // an earlier release would try to catch the sink up
+		return invalid(fmt.Errorf("keeping the database after a cold start needs level %d, and the grid is at %d (spacegrid upgrade finish)", space.LevelTables, level))
+	}
 	return backups.EditPending(ctx, m.Node, func(p *backup.Pending) {
 		if stopped {
 			if p.Sinks == nil {

@@ -44,12 +44,13 @@ type run struct {
 	progress progress
 	db       atomic.Pointer[database] // nil until it is open
 	owned    *ownedTables
+	refilled chan struct{} // closed when the reserves of ids have been filled once, or that has failed
 	// lost is why the database cannot continue from the positions. It forces a load.
 	lost error
 }
 
 func newRun(m *Manager, reader cluster.Reader, term uint64) *run {
-	r := &run{Manager: m, reader: reader, term: term, log: m.Logger.With("reader", reader.Name)}
+	r := &run{Manager: m, reader: reader, term: term, refilled: make(chan struct{}), log: m.Logger.With("reader", reader.Name)}
 	r.progress.status = overview.Reader{Name: reader.Name, Host: string(m.Node.Name()), Term: term, State: overview.ReaderStarting}
 	r.owned = newOwnedTables(r)
 	return r
@@ -74,6 +75,7 @@ func (r *run) loop(ctx context.Context) error {
 	probing.Go(func() { r.owned.loop(ctx) })
 	if !r.pause.paused {
 		probing.Go(func() { r.followLimits(ctx) })
+		probing.Go(func() { r.refillIDs(ctx) })
 	}
 	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()
@@ -132,8 +134,8 @@ func (r *run) attempt(ctx context.Context) error {
 		if db, err = r.open(r.reader.Name, r.reader.Kind, r.reader.Config); err != nil {
 			return err
 		}
-		r.db.Store(db)
 		r.progress.setTables(db.tables)
+		r.db.Store(db)
 	}
 	if r.reader.Removing {
 		return r.remove(ctx, db)
@@ -194,6 +196,11 @@ func (r *run) work(ctx context.Context, db *database) error {
 	if err := r.load(ctx, db, w); err != nil {
 		return err
 	}
+	select {
+	case <-r.refilled:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	if db.followed() {
 		return r.follow(ctx, db, w)
 	}
@@ -251,11 +258,17 @@ func (r *run) remove(ctx context.Context, db *database) error {
 	if err := r.removeFromDatabase(ctx, db); err != nil {
 		return err
 	}
+	if err := r.releaseTables(ctx, db); err != nil {
+		return err
+	}
 	// The command ends ctx. The state goes afterwards, or the spaces would be loading meanwhile.
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 	defer cancel()
 	if _, err := r.router.Control(last, &cluster.RemoveReader{Number: r.reader.Number, Finish: true}); err != nil {
 		return err
+	}
+	if err := r.releaseTables(last, db); err != nil { // the sink claims them again if it has reconnected meanwhile
+		r.log.Warn("the tables of a removed reader may still be recorded as those of its sink", "err", err)
 	}
 	if err := r.purge(last); err != nil {
 		r.log.Warn("the state of a removed reader stays until the next one is removed", "err", err)
@@ -276,6 +289,15 @@ func (r *run) removeFromDatabase(ctx context.Context, db *database) error {
 		return err
 	}
 	return r.releaseDatabase(ctx, db, w)
+}
+
+// releaseTables lets another sink write the tables that the grid has owned.
+func (r *run) releaseTables(ctx context.Context, db *database) error {
+	claimer, ok := db.Source.(source.Claimer)
+	if !ok || r.reader.Sink == 0 || r.pause.paused { // the grid that was backed up may be writing them
+		return nil
+	}
+	return claimer.ReleaseClaims(ctx, r.reader.Name)
 }
 
 // purge deletes the entries of all readers that have been removed.

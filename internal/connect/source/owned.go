@@ -32,6 +32,6 @@ type ParkedFinder interface {
 // Sequencer is a Source whose tables may take their keys from a sequence.
 type Sequencer interface {
 	// NextIDs draws n values from the sequence of a table's key. The database never gives them out again, even
-	// after a crash.
+	// after a crash. Values that rows have are left out, and if that is all of them, it fails with ErrNoIDs.
 	NextIDs(ctx context.Context, table, n int) ([]int64, error)
 }

@@ -67,6 +67,9 @@ func (w *Watcher) attempt(ctx context.Context) error {
 	if w.inputs = f.inputs; err != nil {
 		return err
 	}
+	if err := declareReaders(ctx, w.Grid, f); err != nil {
+		return err
+	}
 	t := Target{Grid: w.Grid}
 	if gate := engine.Gate(w.Grid); gate != nil {
 		t.Administer = gate.Operator().Administer

@@ -195,7 +195,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	p.introduce(g)
 	notifySystemd(systemdReady, log)
 	if err = awaitPrimary(ctx, g); err == nil && p.Ready != nil {
-		err = p.Ready(ctx, g)
+		err = p.callReady(ctx, g, log)
 	}
 	if err == nil {
 		defer startApply(ctx)()

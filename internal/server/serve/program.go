@@ -174,7 +174,7 @@ func (p *Program) deploy(ctx context.Context, g *grid.Grid) error {
 		if p.worker {
 			deploy = u.DeployWorkers
 		}
-		if err := deploy(ctx, g); err != nil {
+		if err := p.deployWhenLoaded(ctx, g, deploy); err != nil {
 			return err
 		}
 	}

@@ -69,6 +69,8 @@ type Reader struct {
 	// failed within the last minute.
 	Lookups       uint64 `json:"lookups"`
 	LookupTrouble string `json:"lookup_trouble,omitempty"`
+	// IDTrouble names a table whose reserve of ids is less than half full, and says why it cannot be filled.
+	IDTrouble string `json:"id_trouble,omitempty"`
 }
 
 // ReaderTable is the status of one table of a reader.
@@ -81,6 +83,8 @@ type ReaderTable struct {
 	// Rows counts those that the host's last load has copied, of about Estimate.
 	Rows     int64 `json:"rows"`
 	Estimate int64 `json:"estimate"`
+	// ReservedIDs counts the ids that the grid can give out while the database is away.
+	ReservedIDs int64 `json:"reserved_ids,omitempty"`
 }
 
 // NewReader returns the status of a reader that no member has reported on.
@@ -148,6 +152,9 @@ func readerWaiting(v *View, r *Reader) Alarm {
 	case r.LookupTrouble != "":
 		a.Says = fmt.Sprintf("Reader %s cannot look rows up: %s. Keys that are not in memory are unavailable.", r.Name, r.LookupTrouble)
 		a.Do, a.Command = "Bring the database back. Then check the reader:", v.command("reader status "+shellWord(r.Name))
+	case r.IDTrouble != "":
+		a.Says = fmt.Sprintf("Reader %s is running out of ids: %s. Writes without a key fail once they are used up.", r.Name, r.IDTrouble)
+		a.Do, a.Command = "Bring the database back, or fix the cause. Then check the reader:", v.command("reader status "+shellWord(r.Name))
 	}
 	return a
 }

@@ -10,6 +10,9 @@ const (
 	// ProgressEvery is how often a long command says how far it is; nothing is said
 	// in the first second.
 	ProgressEvery = time.Second
+	// The time left is shown once 1/estimateShare is done, or the work has gone on for estimateAfter.
+	estimateShare = 10
+	estimateAfter = 10 * time.Second
 	// barWidth is the length of the progress bar, in characters.
 	barWidth = 24
 	// clearLine returns a terminal's cursor to the start of the line, and erases the line.
@@ -26,13 +29,14 @@ type Progress struct {
 	read  func() int64
 	start time.Time
 	last  time.Time
-	drawn bool // the bar is on the current line
+	idle  time.Time // the last time that nothing was done yet
+	drawn bool      // the bar is on the current line
 }
 
 // NewProgress starts a report that counts rows. read returns how much of total is done.
 func (a *App) NewProgress(total int64, read func() int64) *Progress {
 	now := time.Now()
-	return &Progress{a: a, Unit: "rows", Total: total, read: read, start: now, last: now}
+	return &Progress{a: a, Unit: "rows", Total: total, read: read, start: now, last: now, idle: now}
 }
 
 // Seconds returns the time since the start.
@@ -48,15 +52,27 @@ func (p *Progress) At(rows int) {
 	elapsed := now.Sub(p.start)
 	text, bar := fmt.Sprintf("%d %s, %.0f %[2]s/s", rows, p.Unit, float64(rows)/elapsed.Seconds()), ""
 	if done := p.read(); done > 0 && done <= p.Total {
-		left := time.Duration(float64(elapsed) * float64(p.Total-done) / float64(done))
-		text += fmt.Sprintf(", %d %%, %s left", 100*done/p.Total, left.Round(time.Second))
+		text += fmt.Sprintf(", %d %%", 100*done/p.Total)
+		if left, known := timeLeft(now.Sub(p.idle), done, p.Total); known {
+			text += fmt.Sprintf(", %s left", left.Round(time.Second))
+		}
 		bar = fmt.Sprintf("[%-*s] ", barWidth, strings.Repeat("=", int(barWidth*done/p.Total)))
+	} else if done == 0 {
+		p.idle = now
 	}
 	if p.drawn = IsTerminal(p.a.Err); p.drawn {
 		fmt.Fprint(p.a.Err, clearLine+bar+text)
 		return
 	}
 	p.a.Notef("%s", text)
+}
+
+// timeLeft extrapolates from the time that has been spent on the work. The first few rows say too little for that.
+func timeLeft(spent time.Duration, done, total int64) (left time.Duration, known bool) {
+	if done < total/estimateShare && spent < estimateAfter {
+		return 0, false
+	}
+	return time.Duration(float64(spent) * float64(total-done) / float64(done)), true
 }
 
 // End reports the sum.
