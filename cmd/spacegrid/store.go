@@ -109,6 +109,9 @@ are shared. Elsewhere the files are copied, which may need a longer --timeout.`,
 				if err := g.CopyStore(ctx, id, dir); err != nil {
 					return err
 				}
+				if !holdsData(g, id) {
+					a.Notef("member %s holds no data, so this copy cannot restore any; --cluster backs up all of it", id)
+				}
 				t := &cli.Table{Header: []string{"MEMBER", "COPY"}}
 				t.Add(id, dir)
 				return a.Show(struct {
@@ -121,6 +124,16 @@ are shared. Elsewhere the files are copied, which may need a longer --timeout.`,
 	c.Flags().StringVar(&member, "member", "", "name of the member, if --addr is not its advertised address")
 	c.Flags().BoolVar(&whole, "cluster", false, "back up the whole cluster at one moment, to a file on this machine")
 	return c
+}
+
+// holdsData reports whether a member has a replica of some group.
+func holdsData(g *grid.Grid, id grid.MemberID) bool {
+	for _, group := range g.Router().State().Groups {
+		if _, holds := group.Replica(id); holds {
+			return true
+		}
+	}
+	return false
 }
 
 // memberAsked returns the member of that name, or the one at the address that the

@@ -53,12 +53,25 @@ func (s *clusterStatusCache) get(ctx context.Context, h *Commands) clusterStatus
 			members = append(members, id)
 		}
 	}
-	groups := len(engine.Router(h.grid).State().Groups)
-	for asked := 0; asked < min(len(members), statusMaxMembers) && len(s.last.leaders) < groups; asked++ {
-		s.last.ask(ctx, h.grid, members[asked])
+	asked := 0
+	for _, member := range members {
+		if asked < statusMaxMembers && (member == h.config.Self || s.last.wouldLearnFrom(h.grid, member)) {
+			s.last.ask(ctx, h.grid, member)
+			asked++
+		}
 	}
 	s.until = time.Now().Add(statusCacheTTL)
 	return s.last
+}
+
+// wouldLearnFrom reports whether a member is alive, and has a replica of a group whose leader is unknown.
+func (s *clusterStatus) wouldLearnFrom(g *grid.Grid, member string) bool {
+	for _, group := range engine.Router(g).State().Groups {
+		if _, holds := group.Replica(grid.MemberID(member)); holds && s.leaders[int(group.ID)] == "" {
+			return !s.dead[member]
+		}
+	}
+	return false
 }
 
 // ask merges one member's view into s.

@@ -259,6 +259,10 @@ func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) 
 		busy = cmp.Or(busy, err)
 		v.Ready = v.Ready && len(shown.Copying) == 0
 	}
+	if len(v.Groups) == 1 {
+		// A member without data has no leader of its own to show that it reaches the cluster, and that the data is there.
+		v.Ready = v.Ready && cs.Leader.Member != "" && !slices.ContainsFunc(s.Table, func(g GroupID) bool { return s.Groups[g-1].Stage != Serving })
+	}
 	if d := in.n.ext.deployer; d != nil {
 		d.Deploying(func(unit, step string) {
 			if v.Ready {

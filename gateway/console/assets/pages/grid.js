@@ -34,12 +34,21 @@ function summary({ formed, waiting, members, spaces, partitions, copies }) {
   ].join(' · ');
 }
 
+/** How much of the data a member holds. One that holds none still serves ports and runs units. */
+function holding({ groups, partitions }, member) {
+  const own = new Set(groups.filter((g) => g.replicas.some((r) => r.member === member)).map((g) => g.id));
+  const held = partitions.filter((p) => own.has(p.group)).length;
+  if (!partitions.length) return '–';
+  return held ? `${Math.max(1, Math.floor((100 * held) / partitions.length))}%` : 'none';
+}
+
 function Members({ view }) {
   const alarmed = (m, prefix) => view.alarms.filter((a) => a.where === `member ${m.name}` && a.name.startsWith(prefix)).map(tone)[0];
   return html`<${Table} label="Members" rows=${view.members} id=${(m) => m.name} columns=${[
     ['Member', (m) => html`<a href=${link('events', { member: m.name })}><${MemberName} view=${view} name=${m.name} /></a>`],
     ['State', (m) => html`<span title=${m.error}><${State} is=${m.state} /> ${m.place && m.place !== 'active' && html`<${State} is=${m.place} />`}</span>`],
     ['Address', (m) => html`<code>${m.peer}</code> ${m.zone}`, 'dim roomy'],
+    ['Data held', (m) => holding(view, m.name), 'number'],
     ['Partitions led', (m) => count(m.leads), 'number'],
     ['Entries', (m) => count(m.entries), 'number'],
     ['Memory', (m) => (m.memory ? html`<${Bar} share=${m.memory.used / m.memory.limit} tone=${alarmed(m, 'memory')} />${bytes(m.memory.used)}` : '–')],
