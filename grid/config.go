@@ -63,9 +63,10 @@ type Config struct {
 	// Copies is the replication factor, limited by the number of members; default 3.
 	Copies int
 	// Groups is the number of raft groups that the partitions are divided among, from 1 to 8, fixed
-	// when the grid is formed. By default a new grid has one group while it has at most Copies members, so
-	// that a transaction commits in one round, and one group per member beyond that. A group has at most
-	// Copies members.
+	// when the grid is formed. A group has at most Copies members, and a transaction within one commits in
+	// one round. By default a new grid has one group for each whole set of Copies members, and at least
+	// one. The other members hold no data until one is lost or needs half of its MaxMemory.
+	// [cluster.GroupsPreferOne] and [cluster.GroupsAuto] give a new grid another policy.
 	Groups int
 	// Together keeps all keys of [DefaultSpace] in one partition: see space.Definition. It applies only when a
 	// new grid is formed, so give it to all founding members.

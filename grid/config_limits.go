@@ -10,6 +10,10 @@ import (
 
 // checkLimits rejects settings with which a cluster would never form.
 func (c *Config) checkLimits() error {
+	groups := c.Groups
+	if groups == cluster.GroupsPreferOne || groups == cluster.GroupsAuto {
+		groups = 0
+	}
 	for _, x := range []struct {
 		field       string
 		value, most int
@@ -17,7 +21,7 @@ func (c *Config) checkLimits() error {
 		{"Expect", max(c.Expect, 0), cluster.MaxMembers},
 		{"Partitions", c.Partitions, cluster.MaxPartitions},
 		{"Copies", c.Copies, cluster.MaxCopies},
-		{"Groups", c.Groups, cluster.MaxGroups},
+		{"Groups", groups, cluster.MaxGroups},
 	} {
 		if x.value < 0 || x.value > x.most {
 			return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("Config.%s is %d", x.field, x.value), Hint: fmt.Sprintf("use 1 to %d, or 0 for the default", x.most)}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -13,9 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
-	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
 // reachTime is how long doctor tries to connect to an address.
@@ -43,7 +40,8 @@ func (a *app) doctorCommand() *cobra.Command {
 		Short: "Diagnose problems with the grid or this machine, and suggest fixes",
 		Long: `Doctor lists the grid's alarms with advice for each, and checks that the addresses the
 members advertise to clients are reachable from here. It says whether the number of raft
-groups suits the members. It also works before the cluster has formed.
+groups suits the members, how much of the data each holds, and what another would add.
+It also works before the cluster has formed.
 
 With --dir or --port-base it checks this machine instead and needs no member: the
 directory's free space and fsync time, the open file limit, and whether the ports are
@@ -66,7 +64,7 @@ The exit status is 1 if any finding is grave, and 6 if no member responds.`,
 			v.LogInBy(a.Flags.Login())
 			found := []finding{checkCluster(v), checkAddresses(c.Context(), v), checkAlarms(v)}
 			if v.Formed {
-				found = append(found, checkGroups(v))
+				found = append(found, checkGroups(v), checkData(v), checkGrowth(v))
 			}
 			return a.diagnose(v, found)
 		},
@@ -116,34 +114,6 @@ func checkAlarms(v *overview.View) finding {
 	f := finding{"alarms", foundWarning, fmt.Sprintf("%d raised", len(v.Alarms))}
 	if v.Alarms[0].Grave {
 		f.Result = foundGrave
-	}
-	return f
-}
-
-// checkGroups says when transactions need two-phase commit, and how to avoid that.
-func checkGroups(v *overview.View) finding {
-	groups, active := len(v.Groups)-1, 0 // without the control group
-	for _, m := range v.Members {
-		if m.Place == scale.Active {
-			active++
-		}
-	}
-	f := finding{"groups", foundOK, strconv.Itoa(groups)}
-	switch preferOne, holdAll := v.GroupPolicy == scale.PreferOne, active <= v.Copies; {
-	case holdAll && groups > 1 && (preferOne || v.GroupPolicy == "1"):
-		f.Says += ", to be merged into one: spacegrid scale status"
-	case holdAll && groups > 1:
-		f.Result = foundWarning
-		f.Says += ", though every member holds all data; with one, a transaction takes one raft round instead of two-phase commit: "
-		if v.Level < int(space.LevelOnePhase) {
-			f.Says += "after spacegrid upgrade finish, "
-		}
-		f.Says += "spacegrid scale set --groups " + scale.PreferOne
-	case preferOne:
-		f.Says += "; " + scale.SplitWarning(v.Copies, holdAll)
-		if !holdAll && groups == 1 && len(v.Partitions) > 1 { // the split is yet to come
-			f.Result = foundWarning
-		}
 	}
 	return f
 }

@@ -29,6 +29,10 @@ func TestDoctorRatesGroups(t *testing.T) {
 		"merging":       {13, 3, 2, "prefer-one", foundOK, "to be merged"},
 		"before split":  {13, 4, 1, "prefer-one", foundWarning, "spacegrid scale set --groups 1"},
 		"after split":   {13, 4, 4, "prefer-one", foundOK, "two-phase commit"},
+		"fewest":        {20, 4, 1, "fewest", foundOK, "1, as few as spread the data"},
+		"spread":        {20, 4, 4, "fewest", foundOK, "less than a third of its memory"},
+		"not told":      {20, 4, 4, "prefer-one", foundOK, "spacegrid scale set --groups fewest"},
+		"told auto":     {20, 3, 3, "auto", foundWarning, "commit: spacegrid scale set --groups fewest"},
 		"kept together": {13, 4, 1, "1", foundOK, "1"},
 	} {
 		v := &overview.View{
@@ -41,5 +45,23 @@ func TestDoctorRatesGroups(t *testing.T) {
 		if got := checkGroups(v); got.Result != x.result || !strings.Contains(got.Says, x.says) {
 			t.Errorf("%s: %+v, want %s with %q", name, got, x.result, x.says)
 		}
+	}
+}
+
+// Doctor names the members by their share of the data. A vote in the control group is no data.
+func TestDoctorSaysWhoHoldsData(t *testing.T) {
+	on := func(members ...string) (rs []overview.Replica) {
+		for _, m := range members {
+			rs = append(rs, overview.Replica{Member: m})
+		}
+		return rs
+	}
+	v := &overview.View{
+		Members:    []overview.Member{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}},
+		Groups:     []overview.Group{{ID: 0, Replicas: on("a", "b", "c", "d")}, {ID: 1, Replicas: on("b", "c")}, {ID: 2, Replicas: on("c", "d")}},
+		Partitions: []overview.Partition{{Group: 1}, {Group: 2}},
+	}
+	if got, want := checkData(v).Says, "c holds all data; b, d each hold 50% of the data; a holds no data"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -31,7 +31,7 @@ func (a *app) scaleCommand() *cobra.Command {
   spacegrid scale set --lost-after 30m --copy-rate 200MiB`,
 	}
 	c.AddCommand(
-		a.scaleView("status", "Show the groups, the copies in progress, and what they are waiting for", a.showScale),
+		a.scaleView("status", "Show the groups, what each member holds, what another would add, and the copies in progress", a.showScale),
 		a.scaleView("plan", "Show the planned rebalancing steps", a.showPlan),
 		a.scaleSetCommand(),
 		a.scaleToCommand(),
@@ -122,6 +122,7 @@ func (a *app) showScale(s *scale.Status) error {
 	if err := a.Show(s, t); err != nil || a.Flags.Output == cli.OutputJSON {
 		return err
 	}
+	a.noteAll(holdingLines(s))
 	x := &s.Settings
 	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
 		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
@@ -137,6 +138,31 @@ func (a *app) showScale(s *scale.Status) error {
 		a.Notef("more is planned: spacegrid scale plan")
 	}
 	return nil
+}
+
+// holdingLines says what each member holds, and what another would add. A member of an earlier release
+// tells neither.
+func holdingLines(s *scale.Status) (lines []string) {
+	if s.NextMember == "" {
+		return nil
+	}
+	for _, m := range s.Members {
+		if m.State == scale.Lost {
+			continue
+		}
+		line := fmt.Sprintf("member %s holds %s", m.Name, scale.Holding(m.Share))
+		switch {
+		case m.Share > 0:
+			line += fmt.Sprintf(" (%s)", humanize.IBytes(uint64(m.Bytes)))
+		case m.State == scale.Active && len(m.Replicas) == 0:
+			line += " (it serves ports, runs units, and can replace a lost member)"
+		}
+		if m.MaxMemory > 0 {
+			line += fmt.Sprintf(", and needs %d%% of its memory", scale.Percent(m.NeededMemory, m.MaxMemory))
+		}
+		lines = append(lines, line)
+	}
+	return append(lines, s.NextMember)
 }
 
 // copyLines says how far each copy is.
@@ -180,7 +206,7 @@ func (a *app) scaleSetCommand() *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&s.Groups, "groups", "", "number of raft groups; auto for one per member; or prefer-one for one group until there are more members than copies")
+	p.StringVar(&s.Groups, "groups", "", "number of raft groups; fewest for as few as spread the data; auto for one per member; or prefer-one for one group until there are more members than copies")
 	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions move only when you move them")
 	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its replicas are rebuilt, or never")
 	p.StringVar(&s.GrowAfter, "grow-after", "", "how long to wait after the cluster grows before adding groups")

@@ -170,7 +170,7 @@ func TestHotScriptsGainOnTheLeader(t *testing.T) {
 			if onLeader >= inPorts {
 				t.Error("the leader gains nothing")
 			}
-		}, slow)
+		}, slow, func(c *grid.Config) { c.Groups = cluster.GroupsPreferOne })
 	}
 }
 

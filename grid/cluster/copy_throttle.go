@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
@@ -88,7 +89,12 @@ type capacityRequest struct {
 	Bytes int64 `json:"bytes"` // that the member would receive
 	Move  bool  `json:"move"`  // the copy is a partition move
 	Store bool  `json:"store"` // the member must have a store
+	// Transient says that the member holds the partition already, and so needs the memory only during the move.
+	Transient bool `json:"transient,omitempty"`
 }
+
+// lacksMemory is the reason why a member refuses a copy for which it has too little memory.
+const lacksMemory = "it has too little memory for the copy (add a member, or raise --max-memory)"
 
 // diskCopies is how many times a member's data is on its disk: in the log or a second snapshot, in
 // a snapshot, and in the store.
@@ -114,7 +120,21 @@ func (in *copyThrottle) refusalReason(q capacityRequest) string {
 			return err.Error()
 		}
 	}
+	if q.Bytes > 0 && control.KeepsFewestGroups(n.Cluster.State()) && !in.hasMemoryFor(q) {
+		return lacksMemory
+	}
 	return ""
+}
+
+// hasMemoryFor reports whether this member would still accept writes with a copy. A transient copy may take
+// it further, because such moves are what relieves a full member.
+func (in *copyThrottle) hasMemoryFor(q capacityRequest) bool {
+	bytes := q.Bytes
+	if !q.Move && (in.n.Logs == nil || in.n.Cluster.State().Groups[0].Durability == Memory) {
+		bytes *= 2 // the snapshot is held beside the entries
+	}
+	level := in.n.capacity.MemoryLevelWith(bytes)
+	return level < budget.Full || q.Transient && level < budget.Critical
 }
 
 // copyProgress tracks the progress of one copy. It is safe for concurrent use.

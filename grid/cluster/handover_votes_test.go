@@ -106,7 +106,7 @@ func TestARollingRestartMovesNothing(t *testing.T) {
 // A member may stop exactly when every group has a quorum without it. That holds again once the
 // replicas of a lost member are rebuilt, long before the surplus group is retired.
 func TestWhichMembersMayStop(t *testing.T) {
-	inRig(t, 4, NodeConfig{Groups: defaultGroups, Partitions: 4}, func(t *testing.T, g *rig, _ *Router) {
+	inRig(t, 4, NodeConfig{Groups: GroupsPreferOne, Partitions: 4}, func(t *testing.T, g *rig, _ *Router) {
 		g.until("all may stop", func(s *scale.Status) bool { return s.Safe })
 		g.crash("d")
 		g.noted("d is away")

@@ -66,7 +66,7 @@ func (x *replicaExchange) step(ctx context.Context, s *State, g *Group) (done bo
 		why = refusal.Detail
 		return false, nil
 	case step.Kind == AddLearner && !control.Returns(g, step.Replica):
-		if why, err = x.refusalReason(ctx, step.Replica); why != "" {
+		if why, err = x.refusalReason(ctx, s, g, step.Replica); why != "" {
 			return false, err
 		}
 	case step.Kind == Promote && !lp.Raft.CaughtUp(id):
@@ -129,7 +129,7 @@ func without(g *Group, r Replica) Step {
 }
 
 // refusalReason returns why a member cannot take a replica of the group, or "" if it can.
-func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string, error) {
+func (x *replicaExchange) refusalReason(ctx context.Context, s *State, g *Group, r Replica) (string, error) {
 	need := capacityRequest{Bytes: 1}
 	for _, w := range x.loop.replica.weights(ctx, x.loop.l) {
 		need.Bytes += w.Bytes
@@ -138,10 +138,33 @@ func (x *replicaExchange) refusalReason(ctx context.Context, r Replica) (string,
 	switch {
 	case err != nil:
 		return fmt.Sprintf("member %s does not answer", r.Member), err
+	case lack == lacksMemory && !x.needsAnother(ctx, s, g, need):
+		// The member is not passed over, because that would also stop the moves that make the group smaller.
+		return fmt.Sprintf("member %s: %s", r.Member, lack), nil
 	case lack != "":
 		return lack, x.passOver(ctx, r, lack)
 	}
 	return "", nil
+}
+
+// needsAnother reports whether the group is short of a replica, and some member has room for one.
+func (x *replicaExchange) needsAnother(ctx context.Context, s *State, g *Group, need capacityRequest) bool {
+	var others []MemberID
+	staying := 0
+	for _, m := range s.Members {
+		_, holds := g.Replica(m.ID)
+		switch _, absent := control.AbsenceOf(s, m.ID); {
+		case m.State != Active || absent:
+		case holds:
+			staying++
+		default:
+			others = append(others, m.ID)
+		}
+	}
+	return staying < s.Copies && slices.ContainsFunc(others, func(id MemberID) bool {
+		lack, err := x.loop.replica.askCapacity(ctx, id, need)
+		return err == nil && lack == ""
+	})
 }
 
 // watch polls a learner's progress and calls passOver if it has stalled.

@@ -46,7 +46,7 @@ func runMembershipController(n *localNode) {
 			continue
 		}
 		if st == nil {
-			st = &membershipController{n: n, spreader: groupBalancer{n: n, moved: map[space.PartitionID]time.Time{}}}
+			st = &membershipController{n: n, spreader: groupBalancer{n: n, planner: groupPlanner{n: n}, moved: map[space.PartitionID]time.Time{}}}
 		}
 		ctx, cancel := context.WithTimeout(n.Ctx, controllerTime)
 		if err := errors.Join(st.trackAbsences(ctx), st.declareLost(ctx), st.removeDeparted(ctx), st.spreader.round(ctx)); err != nil && n.Ctx.Err() == nil {

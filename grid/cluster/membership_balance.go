@@ -33,8 +33,9 @@ type groupBalancer struct {
 
 	want   int       // the wanted number of groups
 	steady time.Time // when want last changed; zero if an operator has asked for the change
-	// otherPolicy says that the last round saw a policy other than control.PrefersOneGroup.
-	otherPolicy bool
+	policy string    // that the last round saw, as groupsSetting returns it
+
+	planner groupPlanner
 
 	weighed time.Time
 	pays    time.Time // since when moves have been worthwhile; zero if they are not
@@ -50,18 +51,24 @@ func (sp *groupBalancer) round(ctx context.Context) error {
 	x, have := control.ScaleOf(s), len(s.Groups)
 	sp.noteWanted(s, now)
 	sp.noteSetback(x.GivenUp, now)
+	if err := sp.planner.round(ctx, s, now); err != nil || n.Cluster.State() != s {
+		return err
+	}
 	delay := x.Pace().GrowAfter
-	if sp.want < have {
+	switch {
+	case control.HasGroupPlan(s): // the planner has waited
+		delay = 0
+	case sp.want < have:
 		delay = x.Pace().ShrinkAfter
 	}
 	missing := slices.ContainsFunc(membership.KeptMembers(s), func(id MemberID) bool { return !n.SeemsAlive(id) })
-	if missing || rebalanceBlocker(s) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
+	if missing || rebalanceBlocker(s, sp.planner.surveys) != "" || now.Before(sp.resume) || x.Follow && sp.want != have && now.Sub(sp.steady) < delay {
 		return nil
 	}
 	retire := &control.RetireGroup{Group: GroupID(have)}
 	switch {
 	case sp.want > have:
-		if have == 1 && control.PrefersOneGroup(s) {
+		if have == 1 && sp.policy == scale.PreferOne {
 			n.Log.Warn("the group is split, because there are more members than copies; transactions across groups need two-phase commit",
 				"to_keep_one", scale.KeepOneGroup)
 		}
@@ -84,15 +91,19 @@ func (sp *groupBalancer) noteWanted(s *State, now time.Time) {
 		sp.want, sp.steady = want, now
 		clear(sp.moved)
 	}
-	preferOne := control.PrefersOneGroup(s)
-	if preferOne && sp.otherPolicy && sp.want == 1 {
-		sp.steady = time.Time{}
+	policy := groupsSetting(s)
+	if sp.policy != "" && sp.policy != policy {
+		sp.planner.told = policy == scale.Fewest
+		if policy == scale.PreferOne && sp.want == 1 {
+			sp.steady = time.Time{}
+		}
 	}
-	sp.otherPolicy = !preferOne
+	sp.policy = policy
 }
 
-// rebalanceBlocker returns why groups and partitions cannot be rebalanced at the moment, or "".
-func rebalanceBlocker(s *State) string {
+// rebalanceBlocker returns why groups and partitions cannot be rebalanced at the moment, or "". A replica
+// that waits for memory blocks nothing, because moves may make room for it. all may be nil.
+func rebalanceBlocker(s *State, all surveys) string {
 	switch x := control.ScaleOf(s); {
 	case x.Manual:
 		return "moves are manual (spacegrid scale set --moves auto)"
@@ -100,7 +111,7 @@ func rebalanceBlocker(s *State) string {
 		return fmt.Sprintf("member %s takes no copies", x.Away[0].Member)
 	case !membership.AllBegun(s):
 		return "a group has yet to begin"
-	case len(Desired(s)) > 0:
+	case slices.ContainsFunc(Desired(s), func(m Move) bool { return !all.group(m.Group).NoMemory }):
 		return "replicas move first"
 	}
 	return ""

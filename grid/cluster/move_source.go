@@ -161,6 +161,8 @@ func (d *outgoingMove) prepare() error {
 			need.Bytes, need.Store = st.Bytes+st.LogBytes, h.n.cfg.Store != nil
 		}
 		for _, r := range g.Replicas {
+			_, holds := s.Groups[d.mv.From-1].Replica(r.Member)
+			need.Transient = holds && control.KeepsFewestGroups(s)
 			lack, err := membership.Ask[string](h.Ctx, h.n.Member, r.Member, rpc.CallRoom, need)
 			if err != nil {
 				return fmt.Errorf("member %s does not answer: %w", r.Member, rpc.WithoutDoubt(err))

@@ -7,10 +7,18 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
+)
+
+// Values of NodeConfig.Groups that choose the policy of a new cluster instead of a fixed number.
+const (
+	GroupsFewest    = control.GroupsFewest    // see SetScale.FewestGroups
+	GroupsPreferOne = control.GroupsPreferOne // see SetScale.PreferOneGroup
+	GroupsAuto      = control.GroupsAuto      // one group per member
 )
 
 // NodeConfig configures a member: its identity, its storage and how it finds other members. The
@@ -53,7 +61,8 @@ type NodeConfig struct {
 	// Expect is the number of members needed to form a new cluster when there is none to join. With
 	// 0 or 1, this member can form one alone.
 	Expect int
-	// Partitions, Copies and Groups apply to a cluster that this member forms; see Form.
+	// Partitions, Copies and Groups apply to a cluster that this member forms; see Form and
+	// GroupsFewest.
 	Partitions, Copies, Groups int
 	// Together sets that field in the definition of DefaultSpace, if this member forms a new cluster.
 	Together bool

@@ -55,10 +55,10 @@ func (g *rig) underTransfers(steps func()) {
 	}
 }
 
-// A new grid keeps one group from one member to three, splits it beyond that with a warning, and merges
+// Under prefer-one a grid keeps one group from one member to three, splits it beyond that with a warning, and merges
 // the groups when it shrinks. Transactions stay whole throughout.
 func TestOneGroupSplitsAndMerges(t *testing.T) {
-	inRig(t, 1, NodeConfig{Groups: defaultGroups, Partitions: bankAccounts}, func(_ *testing.T, g *rig, _ *Router) {
+	inRig(t, 1, NodeConfig{Groups: GroupsPreferOne, Partitions: bankAccounts}, func(_ *testing.T, g *rig, _ *Router) {
 		g.order(&SetScale{GrowAfter: 2 * time.Second, ShrinkAfter: 2 * time.Second})
 		g.underTransfers(func() {
 			for _, member := range []string{"b", "c"} {
@@ -102,13 +102,16 @@ func TestAnUpgradedGridMergesItsGroupsWhenTold(t *testing.T) {
 
 // A cold start keeps the policy for groups, and the entries.
 func TestColdStartKeepsThePolicyForGroups(t *testing.T) {
-	for policy, groups := range map[string]int{scale.PreferOne: 1, scale.Auto: 3} {
+	for policy, groups := range map[string]int{scale.Fewest: 1, scale.PreferOne: 1, scale.Auto: 3} {
 		t.Run(policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := startWithStores(t, NodeConfig{Groups: defaultGroups, Partitions: 3})
-				g.settledWith(scale.PreferOne, 1)
-				if policy == scale.Auto {
+				g.settledWith(scale.Fewest, 1)
+				switch policy {
+				case scale.Auto:
 					g.order(&SetScale{Groups: -1})
+				case scale.PreferOne:
+					g.order(&SetScale{PreferOneGroup: true})
 				}
 				r := g.nodes["a"].Router()
 				write(t, r, defaultSpace(t, r), "k", "v")

@@ -49,6 +49,7 @@ func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	for i := range s.Members {
 		r.member(&s.Members[i])
 	}
+	r.NextMember = r.size().NextMember()
 	r.safety(agreed)
 	r.target(agreed)
 	r.planReplicas()
@@ -95,12 +96,27 @@ func (r *scaleReport) settings() scale.Settings {
 // groupsSetting returns the policy for the number of groups, as scale set takes it.
 func groupsSetting(s *State) string {
 	switch {
+	case control.KeepsFewestGroups(s):
+		return scale.Fewest
 	case control.PrefersOneGroup(s):
 		return scale.PreferOne
 	case control.ScaleOf(s).Follow:
 		return scale.Auto
 	}
 	return strconv.Itoa(control.WantedGroups(s))
+}
+
+func (r *scaleReport) size() scale.Size {
+	size := scale.Size{
+		Policy: r.Settings.Groups, Copies: r.s.Copies, Groups: control.WantedGroups(r.s), Partitions: len(r.s.Table),
+	}
+	for _, m := range r.s.Members {
+		if m.State == Active {
+			size.Members++
+		}
+		size.Zoned = size.Zoned || m.Zone != r.s.Members[0].Zone
+	}
+	return size
 }
 
 func (r *scaleReport) group(g *Group, weights []control.Weight) {
@@ -144,14 +160,16 @@ func (r *scaleReport) group(g *Group, weights []control.Weight) {
 
 func (r *scaleReport) member(m *Member) {
 	v := scale.Member{Name: string(m.ID), State: scale.Active, Zone: m.Zone, Voter: m.Voter, Replicas: []int{}, Leads: []int{}}
+	partitions := 0
 	for i, g := range r.Groups {
 		if _, holds := r.s.Groups[i].Replica(m.ID); holds || slices.Contains(g.Voters, v.Name) {
-			v.Replicas = append(v.Replicas, g.Group)
+			v.Replicas, v.Bytes, partitions = append(v.Replicas, g.Group), v.Bytes+g.Bytes, partitions+g.Partitions
 		}
 		if g.Leader == v.Name {
 			v.Leads = append(v.Leads, g.Group)
 		}
 	}
+	v.Share = scale.Percent(int64(partitions), int64(len(r.s.Table)))
 	switch {
 	case m.State == Active:
 	case m.State == Lost:
@@ -186,7 +204,7 @@ func (r *scaleReport) member(m *Member) {
 		r.notef("member %s avoids leading: its disk is much slower than its peers'", m.ID)
 	}
 	if its := r.all[m.ID]; its != nil {
-		v.Received = its.Received
+		v.Received, v.NeededMemory, v.MaxMemory = its.Received, its.Memory.Needed, its.Memory.Limit
 	}
 	r.Members = append(r.Members, v)
 }
@@ -242,12 +260,25 @@ func (r *scaleReport) planReplicas() {
 
 func (r *scaleReport) planPartitions(weights []control.Weight) {
 	want, have := control.WantedGroups(r.s), len(r.s.Groups)
+	pending := want // the number that the planner is waiting to record, if it differs
+	if usage, whole := r.all.usage(r.s); whole && !r.x.Manual {
+		pending = control.NextGroups(r.s, usage)
+	}
+	want, byMemory := pending, pending != want
 	moves := control.Balance(r.s, want, weights)
+	if want == have && control.KeepsFewestGroups(r.s) && have > r.size().Fewest() {
+		r.notef("the %d groups stay while a member would need a third of its memory with fewer, or a lost or drained member is not removed", have)
+	}
 	switch pace := r.x.Pace(); {
 	case r.s.Level < space.LevelManaged, want == have && !r.x.Uneven && !control.Pays(r.s, weights, moves):
 		return
-	case rebalanceBlocker(r.s) != "":
-		r.notef("groups and partitions wait: %s", rebalanceBlocker(r.s))
+	case rebalanceBlocker(r.s, r.all) != "":
+		r.notef("groups and partitions wait: %s", rebalanceBlocker(r.s, r.all))
+	case byMemory && want >= have:
+		r.notef("the data is spread over more members once one has needed half of its memory for %v", pace.GrowAfter)
+	case byMemory:
+		r.notef("groups are merged once they would have left every member below a third of its memory for %v", pace.ShrinkAfter)
+	case control.HasGroupPlan(r.s):
 	case want > have && r.x.Follow:
 		r.notef("groups are added once the number of members has been steady for %v", pace.GrowAfter)
 	case want < have && r.x.Follow && len(r.x.Moves) == 0:
@@ -255,7 +286,7 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 	case want == have && !r.x.Uneven:
 		r.notef("partitions move if the groups stay this uneven for %v", unevenTime)
 	}
-	if have == 1 && want > 1 && control.PrefersOneGroup(r.s) {
+	if have == 1 && want > 1 && r.Settings.Groups == scale.PreferOne {
 		r.notef("the group is about to split: %s", scale.SplitWarning(r.s.Copies, false))
 	}
 	for g := have + 1; g <= want; g++ {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ type memberSurvey struct {
 	Received  int64                   `json:"received"`
 	Stopping  bool                    `json:"stopping"`            // see Node.PrepareStop
 	Deploying bool                    `json:"deploying,omitempty"` // its units are not deployed yet
+	Memory    control.MemoryUse       `json:"memory,omitzero"`     // from space.LevelGroups on
 }
 
 type groupSurvey struct {
@@ -33,6 +35,8 @@ type groupSurvey struct {
 	Current []string                             `json:"current"` // the voters that are up to date
 	Waits   string                               `json:"waits"`   // why changes of its replicas are blocked
 	Leaving scale.Copy                           `json:"leaving"`
+	// NoMemory says that its next replica waits for memory on the member that is to get it.
+	NoMemory bool `json:"no_memory,omitempty"`
 
 	leader MemberID
 }
@@ -87,6 +91,9 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 	n := sv.n
 	own := &memberSurvey{Leads: map[GroupID]groupSurvey{}, Snapshots: map[GroupID]scale.Copy{}, Received: n.copyThrottle.received.Load()}
 	own.Stopping, own.Deploying = n.dismissal.stopping.Load(), n.ext.deploying()
+	if n.Cluster.State().Level >= space.LevelGroups {
+		own.Memory = n.capacity.MemoryUse()
+	}
 	if term, leads := n.ControlRaft.Leading(); leads {
 		led := groupSurvey{Term: term}
 		led.addVoters(n.ControlRaft, n.ControlID)
@@ -103,7 +110,7 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 		led := groupSurvey{Term: l.Term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
 		led.addVoters(h.Raft, h.Self)
 		if why := l.loop.exchange.waits.Load(); why != nil {
-			led.Waits = *why
+			led.Waits, led.NoMemory = *why, strings.HasSuffix(*why, lacksMemory)
 		}
 		own.Leads[g.ID] = led
 	}
@@ -158,4 +165,14 @@ func (all surveys) weights(s *State) (weights []control.Weight, whole bool) {
 		}
 	}
 	return weights, !slices.Contains(known, false)
+}
+
+// usage returns the weights and the members' memory, and whether all of that is known.
+func (all surveys) usage(s *State) (u control.Usage, whole bool) {
+	u.Memory = map[MemberID]control.MemoryUse{}
+	for id, its := range all {
+		u.Memory[id] = its.Memory
+	}
+	u.Weights, whole = all.weights(s)
+	return u, whole && !slices.ContainsFunc(s.Members, func(m Member) bool { return m.State == Active && all[m.ID] == nil })
 }

@@ -110,7 +110,7 @@ func TestACleanStopCompletesTheBackup(t *testing.T) {
 	for _, tc := range []struct {
 		members        int
 		together, away bool
-	}{{members: 1}, {members: 3}, {members: 3, together: true}, {members: 1, away: true}} {
+	}{{members: 1}, {members: 3}, {members: 3, together: true}, {members: 4, together: true}, {members: 1, away: true}} {
 		r, log := newRig(t), &logLines{}
 		runDurable(t, tc.members, func(t *testing.T, members []*grid.Grid) {
 			start(t, members[0], schedule.Definition{Interval: time.Minute})

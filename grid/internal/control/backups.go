@@ -63,27 +63,34 @@ func (c *SetBackups) apply(d *draft) Reply {
 }
 
 // storedSettings are the settings that outlive the control group, in stores and backups. Those that
-// depend on the members, such as the number of groups, are left out.
+// depend on the members, such as a fixed number of groups, are left out.
 type storedSettings struct {
 	Backups   string `json:"backups,omitempty"`
 	KeyEvents string `json:"key_events,omitempty"`
 	Manual    bool   `json:"manual,omitempty"`
 	Pace      Pace   `json:"pace,omitzero"`
 	PreferOne bool   `json:"prefer_one_group,omitempty"`
+
+	Fewest bool         `json:"fewest_groups,omitempty"`
+	Spread storedSpread `json:"spread,omitzero"`
 }
 
 // Settings returns what a cold start or a restore brings back beside spaces, sinks, readers and users, as
 // JSON. It is "" if all are zero, and below space.LevelOperations. Applications do not need it.
 func (s *State) Settings() string {
 	stored := storedSettings{Backups: s.backups, KeyEvents: s.keyEvents, Manual: s.scale.Manual, Pace: s.scale.pace, PreferOne: s.scale.preferOne}
+	stored.Fewest, stored.Spread = s.scale.fewest, s.spread()
 	if s.Level < space.LevelOperations || stored == (storedSettings{}) {
 		return ""
 	}
 	return stored.text()
 }
 
-// DefaultSettings returns the settings of a new grid, as opposed to a cold start, for WithSettings.
-func DefaultSettings() string { return storedSettings{PreferOne: true}.text() }
+// DefaultSettings returns the settings of a new grid, as opposed to a cold start, for WithSettings. groups
+// is its founder's setting: a fixed number, or a policy such as [GroupsFewest].
+func DefaultSettings(groups int) string {
+	return storedSettings{PreferOne: groups != GroupsAuto, Fewest: groups >= GroupsFewest}.text()
+}
 
 func (stored storedSettings) text() string {
 	b, err := json.Marshal(stored) //nolint:musttag // the names of Pace's fields are released, and so fixed
@@ -93,8 +100,8 @@ func (stored storedSettings) text() string {
 	return string(b)
 }
 
-// WithSettings returns a copy of a [FirstState] with the settings that State.Settings has returned. If
-// they call for one group, the cluster starts with one.
+// WithSettings returns a copy of a [FirstState] with the settings that State.Settings has returned. The
+// cluster starts with the groups that their policy calls for.
 func WithSettings(s *State, text string) (*State, error) {
 	if text == "" {
 		return s, nil
@@ -106,7 +113,11 @@ func WithSettings(s *State, text string) (*State, error) {
 	next := *s
 	next.backups, next.keyEvents, next.scale.Manual, next.scale.pace = stored.Backups, stored.KeyEvents, stored.Manual, stored.Pace
 	next.scale.preferOne = stored.PreferOne && s.Level >= space.LevelOnePhase
-	if PrefersOneGroup(&next) && WantedGroups(&next) == 1 {
+	next.scale.fewest = stored.Fewest && s.Level >= space.LevelGroups
+	switch {
+	case KeepsFewestGroups(&next):
+		next.placeGroups(next.firstGroups(stored.Spread), len(s.Table), s.Groups[0].Durability)
+	case PrefersOneGroup(&next) && WantedGroups(&next) == 1:
 		next.placeGroups(1, len(s.Table), s.Groups[0].Durability)
 	}
 	return &next, nil

@@ -76,6 +76,7 @@ func (s *State) after(command Command) (*State, Reply) {
 		return nil, reply
 	}
 	d.tidyScale()
+	d.tidyPlan()
 	d.tidyExclusions()
 	d.Version++
 	if d.routed {
@@ -122,7 +123,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return cmp.Or(s.allowsPolicy(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command))
+	return cmp.Or(s.allowsPolicy(command), s.allowsFewest(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

@@ -10,7 +10,7 @@ import (
 
 // Members and programs below level 13 are sent neither the commands nor their result.
 func TestExclusionsNeedTheirLevel(t *testing.T) {
-	c := formedWith(t, space.LevelStrict, 3, Form{}, DefaultSettings())
+	c := formedWith(t, space.LevelStrict, 3, Form{}, DefaultSettings(GroupsPreferOne))
 	commands := []Command{&DrainLeaders{"sg-0", true}, &SetSlowDisk{"sg-1", 1, true}}
 	for _, command := range commands {
 		if reply := Proposable(c.State(), EncodeCommand(command)); reply.Code != CodeLevel {
@@ -38,7 +38,7 @@ func TestExclusionsNeedTheirLevel(t *testing.T) {
 
 // A leadership goes only to members that should lead. A drain outlasts an incarnation, and a slow disk does not.
 func TestSuccessors(t *testing.T) {
-	c := formedWith(t, space.LevelOnePhase, 3, Form{}, DefaultSettings())
+	c := formedWith(t, space.LevelOnePhase, 3, Form{}, DefaultSettings(GroupsPreferOne))
 	rs := c.State().Groups[0].Replicas
 	first, second, third := rs[0].Member, rs[1].Member, rs[2].Member
 	expect := func(leader MemberID, want ...Replica) {

@@ -25,7 +25,7 @@ func PartitionsFor(members int) int {
 
 // GroupsFor returns how many groups a cluster is formed with if they follow its members: one per
 // member, at most [MaxGroups] and never more than partitions. So every member leads, and
-// writes have all processors. See [PrefersOneGroup] for clusters whose members each hold all data.
+// writes have all processors. See [PrefersOneGroup] and [KeepsFewestGroups] for the other policies.
 func GroupsFor(members, partitions int) int {
 	return max(1, min(members, MaxGroups, partitions))
 }

@@ -36,9 +36,13 @@ type SetScale struct {
 	// first 64 MiB. Above that, copies do not give way to requests: see Urgent.
 	CopyRate int64
 	// PreferOneGroup keeps one group while there are no more active members than copies, and one for
-	// each member beyond that. New clusters start with it. It excludes Groups, and needs
-	// space.LevelOnePhase.
+	// each member beyond that. It excludes Groups, and needs space.LevelOnePhase.
 	PreferOneGroup bool
+	// FewestGroups keeps one group for each whole set of as many members as copies, and at least one. The
+	// other members hold no data until one is lost, or needs half of its memory. Groups merge only if every
+	// member stays below a third of its memory. New clusters start with it. It excludes Groups and
+	// PreferOneGroup, and needs space.LevelGroups.
+	FewestGroups bool
 }
 
 // MovePartition begins to move a partition to another group. It is refused with [CodeBusy]
@@ -99,6 +103,7 @@ const (
 	kindAddGroup      commandKind = 69
 	kindRetireGroup   commandKind = 70
 	kindSetUneven     commandKind = 71
+	kindPlanGroups    commandKind = 72 // of space.LevelGroups
 )
 
 func (*DismissMember) kind() commandKind { return kindDismissMember }
@@ -114,7 +119,7 @@ func (*AddGroup) kind() commandKind      { return kindAddGroup }
 func (*RetireGroup) kind() commandKind   { return kindRetireGroup }
 func (*SetUneven) kind() commandKind     { return kindSetUneven }
 
-func (k commandKind) scales() bool { return k >= kindDismissMember && k <= kindSetUneven }
+func (k commandKind) scales() bool { return k >= kindDismissMember && k <= kindPlanGroups }
 
 // MembersOwn reports whether a command is a step of scaling that no client may ask for.
 func MembersOwn(c Command) bool { return c.kind().scales() && c.kind() >= kindDecideMove }
@@ -131,7 +136,10 @@ func (c *SetScale) encode(e *codec.Encoder) {
 	putPace(e, Pace{c.LostAfter, c.GrowAfter, c.ShrinkAfter, c.CopyRate})
 	e.Int(int64(c.Groups))
 	codec.PutOptional(e, c.Manual, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
-	if c.PreferOneGroup { // earlier releases reject the extra byte
+	if c.PreferOneGroup || c.FewestGroups { // earlier releases reject the extra bytes
+		e.Bool(c.PreferOneGroup)
+	}
+	if c.FewestGroups {
 		e.Bool(true)
 	}
 }
@@ -173,6 +181,7 @@ func decodeScaling(d *codec.Decoder, kind commandKind) Command {
 		return &SetScale{
 			LostAfter: p.LostAfter, GrowAfter: p.GrowAfter, ShrinkAfter: p.ShrinkAfter, CopyRate: p.CopyRate,
 			Groups: int(d.Int()), Manual: codec.Optional(d, (*codec.Decoder).Bool), PreferOneGroup: d.More() && d.Bool(),
+			FewestGroups: d.More() && d.Bool(),
 		}
 	case kindMovePartition:
 		return &MovePartition{Partition: readPartition(d), To: readGroupID(d)}
@@ -192,6 +201,8 @@ func decodeScaling(d *codec.Decoder, kind commandKind) Command {
 		return &AddGroup{Group: readGroupID(d)}
 	case kindRetireGroup:
 		return &RetireGroup{Group: readGroupID(d)}
+	case kindPlanGroups:
+		return &PlanGroups{Groups: int(d.Uint(GroupLimit)), Version: readNumber(d)}
 	default:
 		return &SetUneven{Uneven: d.Bool()}
 	}

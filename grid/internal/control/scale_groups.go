@@ -13,6 +13,8 @@ func (c *SetScale) apply(d *draft) Reply {
 		return refuse(CodeInvalid, "%d groups: want 1 to %d", c.Groups, most)
 	case c.Groups != 0 && c.PreferOneGroup:
 		return refuse(CodeInvalid, "set either Groups or PreferOneGroup")
+	case c.FewestGroups && (c.Groups != 0 || c.PreferOneGroup):
+		return refuse(CodeInvalid, "FewestGroups excludes Groups and PreferOneGroup")
 	case c.GrowAfter < 0 || c.ShrinkAfter < 0:
 		return refuse(CodeInvalid, "a delay cannot be negative")
 	case c.CopyRate != 0 && c.CopyRate < MinCopyRate:
@@ -22,8 +24,8 @@ func (c *SetScale) apply(d *draft) Reply {
 	switch {
 	case c.Groups > 0:
 		x.Follow, x.Groups = false, c.Groups
-	case c.Groups < 0, c.PreferOneGroup:
-		x.Follow, x.Groups, x.preferOne = true, 0, c.PreferOneGroup
+	case c.Groups < 0, c.PreferOneGroup, c.FewestGroups:
+		x.Follow, x.Groups, x.preferOne, x.fewest = true, 0, c.PreferOneGroup || c.FewestGroups, c.FewestGroups
 	}
 	if c.Manual != nil {
 		x.Manual = *c.Manual
@@ -32,7 +34,8 @@ func (c *SetScale) apply(d *draft) Reply {
 		LostAfter: cmp.Or(c.LostAfter, x.pace.LostAfter), GrowAfter: cmp.Or(c.GrowAfter, x.pace.GrowAfter),
 		ShrinkAfter: cmp.Or(c.ShrinkAfter, x.pace.ShrinkAfter), CopyRate: cmp.Or(c.CopyRate, x.pace.CopyRate),
 	}
-	d.changed = x.pace != old.pace || x.Follow != old.Follow || x.Groups != old.Groups || x.Manual != old.Manual || x.preferOne != old.preferOne
+	d.changed = x.pace != old.pace || x.Follow != old.Follow || x.Groups != old.Groups || x.Manual != old.Manual ||
+		x.preferOne != old.preferOne || x.fewest != old.fewest
 	return Reply{}
 }
 
@@ -53,6 +56,7 @@ func (c *SetUneven) apply(d *draft) Reply {
 
 // PrefersOneGroup reports whether the cluster keeps one group while every member holds all data. It
 // reports the policy, whatever the present number of groups, and is false while that number is fixed.
+// [KeepsFewestGroups] implies it.
 func PrefersOneGroup(s *State) bool { return s.scale.Follow && s.scale.preferOne }
 
 // WantedGroups returns how many groups the cluster should have. Load has no part in it, because a new
@@ -61,7 +65,10 @@ func WantedGroups(s *State) int {
 	if !s.scale.Follow {
 		return cmp.Or(s.scale.Groups, len(s.Groups))
 	}
-	active := len(newLayout(s.Members, 0).ids)
+	if s.scale.fewest {
+		return s.wantedFewest()
+	}
+	active := s.activeMembers()
 	if s.scale.preferOne && active <= s.Copies {
 		return 1
 	}

@@ -50,7 +50,7 @@ func TestGroupsOfANewCluster(t *testing.T) {
 		"level 12":       {space.LevelStrict, Form{}, 3, 3, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := formedWith(t, x.level, x.members, x.form, DefaultSettings())
+			c := formedWith(t, x.level, x.members, x.form, DefaultSettings(GroupsPreferOne))
 			c.wants(x.groups, x.preferOne)
 			if s := c.State(); len(s.Groups) != x.groups || len(Desired(s)) > 0 {
 				t.Errorf("it starts with %d groups, and plans %+v", len(s.Groups), Desired(s))
@@ -61,7 +61,7 @@ func TestGroupsOfANewCluster(t *testing.T) {
 
 // One group is wanted up to as many active members as copies, and one per member beyond.
 func TestOneGroupWhileEveryMemberHoldsAllData(t *testing.T) {
-	c := formedWith(t, space.LevelOnePhase, 1, Form{}, DefaultSettings())
+	c := formedWith(t, space.LevelOnePhase, 1, Form{}, DefaultSettings(GroupsPreferOne))
 	for i, want := range []int{1, 1, 4, 5} {
 		c.gets(CodeConflict, &AddGroup{Group: GroupID(WantedGroups(c.State()) + 1)})
 		c.gets(OK, &AdmitMember{Member: pod(i+1, 1)})
@@ -75,7 +75,7 @@ func TestOneGroupWhileEveryMemberHoldsAllData(t *testing.T) {
 
 // An upgrade leaves the policy alone. The new one is set by a command, which needs its level.
 func TestPreferOneGroupNeedsItsLevel(t *testing.T) {
-	c := formedWith(t, space.LevelStrict, 3, Form{}, DefaultSettings())
+	c := formedWith(t, space.LevelStrict, 3, Form{}, DefaultSettings(GroupsPreferOne))
 	set := &SetScale{PreferOneGroup: true}
 	c.gets(CodeLevel, set)
 	if reply := Proposable(c.State(), EncodeCommand(set)); reply.Code != CodeLevel {
@@ -104,9 +104,9 @@ func TestStoredSettingsKeepThePolicy(t *testing.T) {
 		groups    int
 		preferOne bool
 	}{
-		"new":                 {DefaultSettings(), SetScale{}, 1, true},
-		"new, then a number":  {DefaultSettings(), SetScale{Groups: 2}, 1, true},
-		"new, then auto":      {DefaultSettings(), SetScale{Groups: -1}, 3, false},
+		"new":                 {DefaultSettings(GroupsPreferOne), SetScale{}, 1, true},
+		"new, then a number":  {DefaultSettings(GroupsPreferOne), SetScale{Groups: 2}, 1, true},
+		"new, then auto":      {DefaultSettings(GroupsPreferOne), SetScale{Groups: -1}, 3, false},
 		"old":                 {"", SetScale{}, 3, false},
 		"old, then a number":  {"", SetScale{Groups: 1}, 3, false},
 		"old, then preferred": {"", SetScale{PreferOneGroup: true}, 1, true},

@@ -110,10 +110,10 @@ func Repairing(s *State) GroupID {
 	return 0
 }
 
-// Urgent reports whether copies have no time to lose: one is missing or may soon be, or the
-// operator has asked for more than the usual rate.
+// Urgent reports whether copies have no time to lose: one is missing or may soon be, memory is
+// running short, or the operator has asked for more than the usual rate.
 func Urgent(s *State) bool {
-	return s.scale.Pace().CopyRate > defaultCopyRate || len(s.scale.Away) > 0 || Repairing(s) != 0
+	return s.scale.Pace().CopyRate > defaultCopyRate || len(s.scale.Away) > 0 || Repairing(s) != 0 || s.splitsForMemory()
 }
 
 // WhyKept says why a member is not declared lost however long it is away, or nothing.

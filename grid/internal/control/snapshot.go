@@ -116,6 +116,9 @@ func AtLevel(s *State, level space.Level) *State {
 	}
 	seen := *s
 	seen.Level = level
+	if level < space.LevelGroups {
+		seen.scale.fewest, seen.scale.planned = false, 0
+	}
 	if level < space.LevelOnePhase {
 		seen.scale.preferOne, seen.exclusions = false, nil
 	}
@@ -185,6 +188,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if len(s.exclusions) > 0 {
 		e.Field(fieldExclusions, func(e *codec.Encoder) { codec.PutList(e, s.exclusions, putExclusion) })
 	}
+	if s.scale.fewest {
+		e.Field(fieldFewest, func(e *codec.Encoder) { e.Uint(uint64(s.scale.planned)) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -200,6 +206,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldPreferOne:
 			s.scale.preferOne = value.Bool()
+			d.Err = value.Err
+		case fieldFewest:
+			s.scale.fewest, s.scale.planned = true, int(value.Uint(GroupLimit))
 			d.Err = value.Err
 		case fieldExclusions:
 			s.exclusions = codec.List(value, MaxMembers, readExclusion)

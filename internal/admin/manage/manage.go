@@ -92,12 +92,12 @@ func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
 	if err != nil {
 		return err
 	}
-	if c.PreferOneGroup { // a member of an earlier release would call the command damaged
+	if needed := map[string]space.Level{scale.PreferOne: space.LevelOnePhase, scale.Fewest: space.LevelGroups}[s.Groups]; needed != 0 { // a member of an earlier release would call the command damaged
 		if err := engine.Router(g).Agree(ctx); err != nil {
 			return err
 		}
-		if level := engine.Router(g).State().Level; level < space.LevelOnePhase {
-			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("groups %s needs level %d, and the grid is at %d", scale.PreferOne, space.LevelOnePhase, level)}
+		if level := engine.Router(g).State().Level; level < needed {
+			return &cluster.Error{Code: cluster.CodeLevel, Detail: fmt.Sprintf("groups %s needs level %d, and the grid is at %d", s.Groups, needed, level)}
 		}
 	}
 	return order(ctx, g, c)
@@ -112,8 +112,10 @@ func SetCommand(s scale.Settings) (*cluster.SetScale, error) {
 		c.Groups = -1
 	case s.Groups == scale.PreferOne:
 		c.PreferOneGroup = true
+	case s.Groups == scale.Fewest:
+		c.FewestGroups = true
 	case err != nil || n < 1:
-		return nil, invalidf("groups %q: write a number, prefer-one or auto", s.Groups)
+		return nil, invalidf("groups %q: write a number, fewest, prefer-one or auto", s.Groups)
 	default:
 		c.Groups = n
 	}

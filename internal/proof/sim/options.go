@@ -12,7 +12,7 @@ type Options struct {
 	Members    int
 	Copies     int
 	Partitions int
-	// DefaultGroups: the grid decides, and so has one group unless there are more members than copies.
+	// DefaultGroups: the grid decides, and so has one group. Members beyond the copies hold no data.
 	// Otherwise it starts with a group per member.
 	DefaultGroups bool
 	// Disk: members keep logs and stores on disks and come back with them.

@@ -27,8 +27,8 @@ const (
 func (w *world) resize() {
 	g := w.client(clients)
 	defer func() { _ = g.Close() }() // a remote handle: nothing is lost with it
-	w.eventually("the delays are set", withTimeout(func(ctx context.Context) bool {
-		return manage.Set(ctx, g, scale.Settings{GrowAfter: resizeDelay, ShrinkAfter: resizeDelay}) == nil
+	w.eventually("the policy and the delays are set", withTimeout(func(ctx context.Context) bool {
+		return manage.Set(ctx, g, scale.Settings{Groups: scale.PreferOne, GrowAfter: resizeDelay, ShrinkAfter: resizeDelay}) == nil
 	}))
 	for i := defaultSize; i < grownSize; i++ {
 		m := &member{name: fmt.Sprintf("m%d", i+1), disk: newDisk()}

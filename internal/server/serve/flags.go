@@ -55,6 +55,7 @@ type Flags struct {
 	masterNames []string
 	respPerHost int
 	maxMemory   memoryFlag
+	groups      groupsFlag
 	quotaTexts  []string
 	quotas      map[string]admission.Quota
 }
@@ -73,7 +74,8 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.Config.Zone, "zone", "", "failure domain: members in one zone may fail together")
 	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 64 if up to eight members form it (default 256)")
 	p.IntVar(&f.Config.Copies, "copies", 0, "replicas per partition in a new cluster (default 3)")
-	p.IntVar(&f.Config.Groups, "groups", 0, "fixed number of raft groups in a new cluster (default: one, and one per member once there are more members than copies)")
+	f.groups = groupsFlag{groups: &f.Config.Groups}
+	p.Var(&f.groups, "groups", "raft groups of a new cluster: an `int` that stays fixed, or fewest, prefer-one or auto, as for scale set (default: fewest)")
 	p.BoolVar(&f.Config.Together, "together", false, "in a new cluster, keep all keys of the space default (Redis database 0) in one partition: faster scripts and transactions, on one leader")
 	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "cold start without waiting for missing members; data that only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")

@@ -14,7 +14,7 @@ func (f *Flags) checkLimits() error {
 		{"expect", f.Config.Expect, cluster.MaxMembers},
 		{"partitions", f.Config.Partitions, cluster.MaxPartitions},
 		{"copies", f.Config.Copies, cluster.MaxCopies},
-		{"groups", f.Config.Groups, cluster.MaxGroups},
+		{"groups", f.groups.number(), cluster.MaxGroups},
 		{"resp-per-host", f.respPerHost, maxRESPConns},
 	} {
 		if x.value < 0 || x.value > x.most {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
 )
 
 // A number beyond its limit is a usage error that names the flag and the limit.
@@ -32,6 +34,23 @@ func TestMaxMemoryFlag(t *testing.T) {
 		var f memoryFlag
 		if err := f.Set(text); (err != nil) != (want == refused) || err == nil && f.bytes != want {
 			t.Errorf("%s: %d bytes, %v", text, f.bytes, err)
+		}
+	}
+}
+
+// --groups takes a number or the name of a policy, and shows what it was given. The numbers that stand for
+// policies in a Config are refused.
+func TestGroupsFlag(t *testing.T) {
+	const refused = -1
+	for text, want := range map[string]int{
+		"2": 2, "fewest": cluster.GroupsFewest, "prefer-one": cluster.GroupsPreferOne, "auto": cluster.GroupsAuto, "-2": refused, "few": refused,
+	} {
+		var f Flags
+		var c cobra.Command
+		f.Register(&c)
+		err := errors.Join(c.ParseFlags([]string{"--groups=" + text}), f.complete(f.completeAddresses))
+		if (err != nil) != (want == refused) || err == nil && (f.Config.Groups != want || f.groups.String() != text) {
+			t.Errorf("%s: %d, shown as %s: %v", text, f.Config.Groups, &f.groups, err)
 		}
 	}
 }

@@ -27,6 +27,8 @@ type Status struct {
 	Notes []string `json:"notes"`
 	// Moved counts the moves of partitions since the cluster was formed or started cold.
 	Moved uint64 `json:"moved"`
+	// NextMember says what one more member would add. Earlier releases leave it empty.
+	NextMember string `json:"next_member,omitempty"`
 }
 
 // Target is the number of members that an operator has set. It covers the names Prefix-0 up to
@@ -43,7 +45,7 @@ type Target struct {
 // Settings are those of the whole cluster, as operators write them. In a request, an empty
 // one stays as it is.
 type Settings struct {
-	Groups      string `json:"groups,omitempty"`       // a number, "prefer-one" or "auto"
+	Groups      string `json:"groups,omitempty"`       // a number, "fewest", "prefer-one" or "auto"
 	LostAfter   string `json:"lost_after,omitempty"`   // a duration, or "never"
 	GrowAfter   string `json:"grow_after,omitempty"`   // a duration
 	ShrinkAfter string `json:"shrink_after,omitempty"` // a duration
@@ -58,6 +60,8 @@ const (
 	Never  = "never"
 	// PreferOne keeps one group while every member holds all data, and is like Auto beyond that.
 	PreferOne = "prefer-one"
+	// Fewest keeps as few groups as spread the data.
+	Fewest = "fewest"
 )
 
 // KeepOneGroup is the command that keeps one group with any number of members.
@@ -84,6 +88,12 @@ type Member struct {
 	Voter    bool   `json:"voter"` // in the control group
 	Replicas []int  `json:"replicas"`
 	Leads    []int  `json:"leads"`
+	// Share is the percentage of the partitions that it holds, and Bytes the size of their entries.
+	Share int   `json:"share_percent"`
+	Bytes int64 `json:"bytes"`
+	// NeededMemory and MaxMemory are in bytes, and 0 if they are unknown or there is no limit.
+	NeededMemory int64 `json:"needed_memory,omitempty"`
+	MaxMemory    int64 `json:"max_memory,omitempty"`
 	// Received counts the bytes of snapshots and partitions sent to it since its start.
 	Received int64 `json:"received_bytes"`
 	// NeededBy lists the groups that have no quorum without it; 0 is the control group. MayStop says

@@ -154,7 +154,17 @@ func (n *Manager) measureDisk() (disk budget.Disk, known bool) {
 	return disk, total > 0
 }
 
+// MemoryUse measures this member's memory.
+func (n *Manager) MemoryUse() control.MemoryUse {
+	return control.MemoryUse{Needed: n.neededMemory(), Limit: n.cfg.MaxMemory}
+}
+
+// MemoryLevelWith returns the level that so many bytes more would bring this member to.
+func (n *Manager) MemoryLevelWith(bytes int64) budget.Level {
+	return budget.MemoryLevel(n.cfg.MaxMemory, n.neededMemory()+bytes, budget.Normal)
+}
+
 // LacksMemoryFor reports whether so many bytes more would bring this member to budget.Full.
 func (n *Manager) LacksMemoryFor(bytes int64) bool {
-	return n.cfg.MaxMemory > 0 && budget.MemoryLevel(n.cfg.MaxMemory, n.neededMemory()+bytes, budget.Normal) >= budget.Full
+	return n.cfg.MaxMemory > 0 && n.MemoryLevelWith(bytes) >= budget.Full
 }

@@ -51,7 +51,7 @@ var controlRights = map[string]access.Right{
 	"MendReplica": membersOnly, "BeginBootstrap": membersOnly, "EndBootstrap": membersOnly, "SetAccess": membersOnly,
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
-	"SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
+	"PlanGroups": membersOnly, "SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
 	"SetBackups": membersOnly, "SetSlowDisk": membersOnly, "SetLimits": membersOnly,
 	"SetDatabaseMemory": membersOnly, // the Redis port checks the rights on all databases
 }

@@ -160,7 +160,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		return fmt.Errorf("another member is to form the cluster")
 	}
 	form := &control.Form{
-		Partitions: f.cfg.Partitions, Copies: f.cfg.Copies, Groups: f.cfg.Groups, Durability: f.cfg.Durability,
+		Partitions: f.cfg.Partitions, Copies: f.cfg.Copies, Groups: max(f.cfg.Groups, 0), Durability: f.cfg.Durability,
 	}
 	roll := knownMembers{there: map[control.MemberID]bool{}}
 	level := space.LevelFirst // of the previous cluster, according to the stores
@@ -205,7 +205,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 	}
 	if form.Cluster.IsZero() {
 		rand.Read(form.Cluster[:])
-		level, roll.settings = newestOfAll(peers), control.DefaultSettings()
+		level, roll.settings = newestOfAll(peers), control.DefaultSettings(f.cfg.Groups)
 	}
 	form.Partitions = cmp.Or(form.Partitions, control.PartitionsFor(len(form.Members)))
 	return f.bootstrapWith(ctx, form, level, &roll)

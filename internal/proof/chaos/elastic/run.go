@@ -125,7 +125,7 @@ func Run(ctx context.Context, c Config) (_ *Result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.g.Close()) }()
-	settings := scale.Settings{GrowAfter: "2s", ShrinkAfter: "2s", CopyRate: c.CopyRate}
+	settings := scale.Settings{Groups: scale.PreferOne, GrowAfter: "2s", ShrinkAfter: "2s", CopyRate: c.CopyRate}
 	if c.Scene != "grow" { // which splits and merges the one group of a new grid; the others need several throughout
 		settings.Groups = scale.Auto
 	}

@@ -40,6 +40,8 @@ type Config struct {
 	Groups int
 	// Resizable plans two more members, for Lab.Resize. Members, Member and All do not include them.
 	Resizable bool
+	// Sizes are the rising numbers of members that a Resizable lab grows to instead, under the default policy for groups.
+	Sizes []int
 	// Spare is the number of further addresses, which are seeds too: see Lab.Move.
 	Spare int
 	// Doors gives the members doors for Redis and HTTP clients.
@@ -130,7 +132,7 @@ func PeerIP(i int) string { return "127.0.1." + strconv.Itoa(i+1) }
 func (l *Lab) addresses(ctx context.Context) ([]addresses, error) {
 	count := l.config.Members + l.config.Spare
 	if l.config.Resizable {
-		count += joiners
+		count += l.config.joiners()
 	}
 	all := make([]addresses, count)
 	if l.private {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// joiners is how many members a resizable lab adds.
-	joiners = 2
+	// defaultJoiners is how many members a resizable lab adds, unless it has Sizes.
+	defaultJoiners = 2
 	// resizePartitions is the number of partitions of a resizable lab, unless its flags give another. A cycle moves
 	// most partitions twice, and each fault delays the next move by seconds.
 	resizePartitions = 10
@@ -28,9 +28,17 @@ const (
 	resizePoll = 250 * time.Millisecond
 )
 
-// Resizer grows a grid by two members and shrinks it again, in cycles, beside whatever load and faults its caller
-// runs. The grid must have the default groups, so that each cycle splits its one group and merges it again. The
-// members that joined are those that leave, so clients can stay on the others.
+// joiners returns how many members a Resizer adds.
+func (c *Config) joiners() int {
+	if len(c.Sizes) > 0 {
+		return slices.Max(c.Sizes) - c.Members
+	}
+	return defaultJoiners
+}
+
+// Resizer grows a grid by two members, or through [Config.Sizes], and shrinks it again, in cycles, beside whatever
+// load and faults its caller runs. Without Sizes it sets the policy prefer-one, so that each cycle splits the one group
+// and merges it again. The members that joined are those that leave, so clients can stay on the others.
 //
 // Members may be killed or lose power meanwhile. Cold starts and lost disks are not supported.
 type Resizer struct {
@@ -103,9 +111,11 @@ func (r *Resizer) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.grid.Close()) }()
-	err = retryStep(ctx, "shorten the delays", func(ctx context.Context) error {
-		return manage.Set(ctx, r.grid, scale.Settings{GrowAfter: resizeDelay, ShrinkAfter: resizeDelay})
-	})
+	settings := scale.Settings{GrowAfter: resizeDelay, ShrinkAfter: resizeDelay}
+	if len(r.lab.config.Sizes) == 0 {
+		settings.Groups = scale.PreferOne
+	}
+	err = retryStep(ctx, "set the policy and the delays", func(ctx context.Context) error { return manage.Set(ctx, r.grid, settings) })
 	for err == nil && (r.cycles == 0 || !r.last.Load()) {
 		if err = r.cycle(ctx); err == nil {
 			r.cycles++
@@ -116,13 +126,18 @@ func (r *Resizer) run(ctx context.Context) (err error) {
 
 func (r *Resizer) cycle(ctx context.Context) error {
 	few, many := len(r.lab.members), len(r.lab.planned())
-	for _, m := range r.lab.joiners {
-		if err := retryStep(ctx, "start "+m.name, func(context.Context) error { return r.join(m) }); err != nil {
+	for i, m := range r.lab.joiners {
+		err := retryStep(ctx, "start "+m.name, func(context.Context) error { return r.join(m) })
+		switch members := few + i + 1; {
+		case err != nil:
+		case slices.Contains(r.lab.config.Sizes, members):
+			err = r.awaitSize(ctx, members, max(1, members/copies))
+		case members == many:
+			err = r.awaitSize(ctx, many, many)
+		}
+		if err != nil {
 			return err
 		}
-	}
-	if err := r.awaitSize(ctx, many, many); err != nil {
-		return err
 	}
 	for _, m := range slices.Backward(r.lab.joiners) {
 		m.leaving.Store(true)
