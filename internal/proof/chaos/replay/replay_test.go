@@ -20,6 +20,7 @@ var (
 	total       = flag.Int("replay.commands", 0, "the least number of commands to compare, over all grids")
 	onlyRound   = flag.Int("replay.round", -1, "run only the round with this number")
 	maxFailures = flag.Int("replay.failures", 3, "a grid's run ends after this many failed rounds")
+	grow        = flag.Bool("replay.grow", false, "also run a grid that grows to 4, 6 and 9 members, and shrinks again")
 	founder     = flag.String("replay.founder", "", "the program of an earlier release, which founds one more grid")
 )
 
@@ -43,6 +44,10 @@ func TestReplay(t *testing.T) {
 	}
 	if *total > 0 { // a cycle takes too long for the short form
 		l := layout{name: "resize", share: 1, rounds: roundsPerFault, members: 3, faults: true, resizes: true}
+		t.Run(l.name, l.run)
+	}
+	if *grow {
+		l := layout{name: "grow", share: 1, rounds: roundsPerFault, members: 3, faults: true, resizes: true, growsTo: []int{4, 6, 9}}
 		t.Run(l.name, l.run)
 	}
 	if *founder != "" {

@@ -53,6 +53,7 @@ type layout struct {
 	faults          bool
 	resizes         bool   // from three members to five and back, under its faults
 	archive         string // a release whose data directory the member starts from
+	growsTo         []int  // see lab.Config.Sizes
 	founded         bool   // by the program of -replay.founder
 }
 
@@ -70,7 +71,7 @@ func startStage(t *testing.T, l layout) *stage {
 	if l.secured {
 		flags = append(flags, "--secure")
 	}
-	s := &stage{t: t, lab: labtest.Open(t, lab.Config{Members: l.members, Doors: true, DiskBytes: -1, Flags: flags, Resizable: l.resizes})}
+	s := &stage{t: t, lab: labtest.Open(t, lab.Config{Members: l.members, Doors: true, DiskBytes: -1, Flags: flags, Resizable: l.resizes, Sizes: l.growsTo})}
 	switch {
 	case l.archive != "":
 		s.unpack(l.archive)
