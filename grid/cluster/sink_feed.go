@@ -44,7 +44,7 @@ func (h *groupReplica) stopFeedingSinks() {
 	if h.feeding.term == 0 {
 		return
 	}
-	h.feeding.term = 0
+	h.feeding.term, h.feeding.of = 0, nil // the set would keep partitions in memory after they have moved away
 	h.n.feeds.sinks.offer(h, false, nil)
 }
 
