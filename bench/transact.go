@@ -246,7 +246,7 @@ func (b *transactBench) row(ctx context.Context, shape saleShape, callers int) e
 			switch {
 			case layout == layoutOne:
 				one = c
-			case b.cfg.Members > transactMembers:
+			case b.cfg.Members >= 2*transactMembers: // from then on there are several groups
 				b.compare(c, one, "one partition", acrossGroupsAtLeast)
 			default:
 				b.compare(c, one, "one partition", acrossAtLeast)

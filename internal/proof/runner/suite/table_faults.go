@@ -84,7 +84,7 @@ func faults() []Suite {
 			Name: "limits", About: "fill the memory and the disks of members, and measure the size of an entry; `CGO_ENABLED=1` uses cgo",
 			Kind: Long, Needs: []Need{root, ext4}, Cores: Computes, Usual: 30 * minute, Builds: binary,
 			steps: runs(proof(chaos+"limits", "", uncached+"-limits")),
-			parts: cutAll(byTest(6*minute, "TestMemoryFillsUp", "TestDisksFillUp", "TestFullMembersRestartAndJoin", "TestAMemberThatIsFarBehindCatchesUp")),
+			parts: cutAll(byTest(6*minute, "TestMemoryFillsUp", "TestDisksFillUp", "TestFullMembersRestartAndJoin", "TestAMemberThatIsFarBehindCatchesUp", "TestFourMembersHoldMoreThanOne")),
 		},
 		{
 			Name: "archive", About: "fill a space with 5 million entries and a memory limit of 64 MiB, and check that none is missing",
