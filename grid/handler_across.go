@@ -195,6 +195,7 @@ func (x *acrossCall) abandon(err error) {
 // dropWrites turns a transaction into one that has only read.
 func (tx *Tx) dropWrites() {
 	tx.messages, tx.imported = txMessages{}, slices.DeleteFunc(tx.imported, opWrites)
+	tx.overwritten = nil
 	for _, x := range tx.order {
 		if x.acks() {
 			x.token, x.looked = Token{}, false

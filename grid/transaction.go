@@ -62,6 +62,8 @@ type Tx struct {
 	imported []space.Op
 	bytes    int
 	writes   uint32 // calls that have written or removed an entry
+	// overwritten has the writes that later ones have replaced, in order.
+	overwritten []txWrite
 	// messages are published after the commit.
 	messages txMessages
 	// conflict is set once the read set is known to be stale.
@@ -87,6 +89,14 @@ type txEntry struct {
 	written   bool          // the transaction wrote or removed it
 	lease     time.Duration // requested by the write
 	place     order.Place   // of the write among those of the transaction
+
+	readAbsent   bool   // it was read before its first write, and did not exist
+	replaces     bool   // a delete has found no entry, so a later write is meant to replace any row
+	lastNumber   uint32 // of its last write or removal
+	storedFields []byte // the value that was read, once the entry is written
+	// table says that the space is a reader's. incomplete is its definition if a write may lack the columns with defaults.
+	table      bool
+	incomplete *space.Definition
 
 	dropped bool // it was written, and the write was taken back: entry is not the stored one
 	// speculative means that the entry was read from the uncommitted writes of a preceding
@@ -196,6 +206,9 @@ func (tx *Tx) read(spaceName string, key []byte, versioned bool) (Entry, error) 
 	if err == nil && !x.looked && !x.written {
 		err = tx.source.fetch(x, versioned)
 	}
+	if err == nil && x.incomplete != nil {
+		err = tx.completeOwnWrite(x)
+	}
 	if err == nil && versioned && x.speculative && !x.written {
 		err = tx.source.asGrid().requireVersion() // no other source has speculative entries
 	}
@@ -213,9 +226,10 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	if e.Kind.IsStructure() {
 		return &space.Error{Code: space.CodeWrongKind, Detail: "the entry of a structure is written without its elements", Hint: "write the elements instead"}
 	}
+	var def *space.Definition
 	if e.Kind == Fields && tx.broken == nil {
-		def, err := tx.source.definition(spaceName)
-		if err == nil {
+		var err error
+		if def, err = tx.source.definition(spaceName); err == nil {
 			e.Value, err = declared.Value(def, e.Key, e.Kind, e.Value)
 		}
 		if err == nil {
@@ -230,6 +244,9 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 		return err
 	}
 	written := Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
+	if def != nil {
+		written.Value = x.completedWrite(def, e.Value)
+	}
 	if e.Lease == hosting.KeepLease && tx.source.forPort() {
 		x.lease, x.keepsLease = tx.leaseKept(x)
 		written.Deadline = x.entry.Deadline
@@ -281,6 +298,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	case err != nil:
 		return Entry{}, err
 	case !x.present:
+		x.replaces = x.replaces || deleted
 		return Entry{}, ErrNotFound
 	case !deleted && x.entry.Kind.IsStructure():
 		return Entry{}, ErrWrongKind // the caller would not get the elements
@@ -308,7 +326,11 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return tx.entry(txnKey{def.ID, string(key)}, p)
+	x, err := tx.entry(txnKey{def.ID, string(key)}, p)
+	if x != nil {
+		x.table = def.Source.Number != 0
+	}
+	return x, err
 }
 
 // entry returns the view of an entry, creating it on first access.

@@ -45,18 +45,13 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	case !space.MatchesBoth(nil, op.Predicate, e.Kind, e.Value):
 		return Entry{}, ErrUnmet
 	}
-	x := tx.lookup(txnKey{def.ID, string(op.Key)})
-	if !creates {
-		if e.Value, err = tx.withDefaults(def, x, op.Mutations); err != nil {
-			return Entry{}, err
-		}
-	}
 	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(&op, err)
 	}
 	if err := def.CheckLimits(op.Key, e.Kind, e.Value); err != nil {
 		return Entry{}, err
 	}
+	x := tx.lookup(txnKey{def.ID, string(op.Key)})
 	switch {
 	case renews:
 		x.lease, x.keepsLease, e.Deadline = lease, false, space.Never

@@ -64,7 +64,7 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 		}
 	}
 	var ops []space.Op
-	placed := s.tx.sendsPlaces()
+	placed := s.tx.completePlaces()
 	for _, x := range s.tx.order {
 		p := x.partition
 		ops = x.appendWrite(x.appendCheck(ops[:0], writes), writes)

@@ -260,7 +260,7 @@ func (tx *Tx) appendOps(ops []space.Op, writes bool) []space.Op {
 			ops = append(ops, tx.imported[i])
 		}
 	}
-	placed := tx.sendsPlaces()
+	placed := tx.completePlaces()
 	for _, x := range tx.order {
 		first := len(ops)
 		ops = x.appendWrite(ops, writes)

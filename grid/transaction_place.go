@@ -10,7 +10,8 @@ import (
 
 // placeWrite numbers a write before it is buffered.
 func (tx *Tx) placeWrite(x *txEntry) {
-	switch tx.writes++; {
+	tx.writes++
+	switch tx.noteWrite(x); {
 	case !x.written:
 		x.place = order.Place{Write: tx.writes}
 	case !x.present:
@@ -21,11 +22,21 @@ func (tx *Tx) placeWrite(x *txEntry) {
 // placeRemoval numbers a removal.
 func (tx *Tx) placeRemoval(x *txEntry) {
 	tx.writes++
+	tx.noteWrite(x)
 	x.place.AddRemoval(tx.writes)
 }
 
-// sendsPlaces reports whether all members can read the places of writes.
-func (tx *Tx) sendsPlaces() bool { return tx.source.level() >= space.LevelOrdered }
+// completePlaces adds to the places of writes what all members can read, and reports whether they can read places at all.
+func (tx *Tx) completePlaces() bool {
+	level := tx.source.level()
+	if level >= space.LevelSharedTables {
+		tx.setHistories()
+		for _, x := range tx.order {
+			x.place.Absent = x.table && x.readAbsent
+		}
+	}
+	return level >= space.LevelOrdered
+}
 
 // setPlace gives the entry's place to its writes among ops, if placed is set.
 func (x *txEntry) setPlace(ops []space.Op, placed bool) {

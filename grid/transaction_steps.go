@@ -117,7 +117,7 @@ func (s *stepSource) commit(writes bool) error {
 	for _, p := range parts {
 		p.Ops = slices.DeleteFunc(p.Ops, func(o space.Op) bool { return !opWrites(o) }) // the parent has the checks
 		for i := range p.Ops {
-			s.parent.tx.bytes += len(p.Ops[i].Value)
+			s.parent.tx.bytes += len(p.Ops[i].Value) + len(p.Ops[i].Place.History)
 		}
 		list, s.added = append(list, p), s.added+len(p.Ops)+1
 	}

@@ -73,8 +73,8 @@ func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
 		l := deadLetters(askAll[[]grid.SinkStatus](ctx, g, "sinks"), sink)
 		switch {
 		case l.partitions >= len(engine.Router(g).State().Table):
-			if l.err(sink) != nil && settledMeanwhile(ctx, g, sink) {
-				return nil
+			if l.err(sink) == nil || settledMeanwhile(ctx, g, sink) {
+				return checkFieldsWritten(ctx, g, sink)
 			}
 			return l.err(sink)
 		case !cli.Sleep(ctx, askAgain):

@@ -47,6 +47,11 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 						Hint: "run spacegrid site recover and then --keep grid, or accept that loss with --force",
 					}
 				}
+				if source.Owner(keep) == source.OwnerGrid && !force {
+					if err := refuseLostDeletes(ctx, g, args[0]); err != nil {
+						return err
+					}
+				}
 				pruned, err = manage.ResumeReader(ctx, g, args[0], source.Owner(keep))
 				return err
 			})
@@ -65,6 +70,6 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 	}
 	c.Flags().StringVar(&keep, "keep", "", "the side that wins where tables of the grid differ from their spaces: database or grid")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm --keep")
-	c.Flags().BoolVar(&force, "force", false, "allow --keep database at a site that was promoted")
+	c.Flags().BoolVar(&force, "force", false, "allow --keep database at a site that was promoted, and --keep grid after a cold start for tables that load on a miss")
 	return c
 }

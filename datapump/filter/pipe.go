@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // MaxSteps bounds a pipe: each step goes over every change.
@@ -139,6 +140,7 @@ func (p *Pipe) change(name string, def *space.Definition, c *space.Change, folde
 	if !p.PassSpace(name) {
 		return leaveOut, nil
 	}
+	c.Extra = order.WithoutHistory(c.Extra) // it has values that no step has seen
 	switch c.Op {
 	case space.Defined, space.Dropped, space.Removed, space.Claimed:
 		c.Before = nil

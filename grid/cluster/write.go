@@ -171,6 +171,8 @@ func checkLevel(s *State, p *group.Hosted, ops []space.Op) error {
 		return fmt.Errorf("%w: structures and labels need level %d", ErrUnavailable, space.LevelStructures)
 	case s.Level < space.LevelOrdered && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Place.Write != 0 }):
 		return fmt.Errorf("%w: the places of writes need level %d", ErrUnavailable, space.LevelOrdered)
+	case s.Level < space.LevelSharedTables && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Place.Detailed() }):
+		return fmt.Errorf("%w: the history of a write needs level %d", ErrUnavailable, space.LevelSharedTables)
 	}
 	return nil
 }

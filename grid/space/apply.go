@@ -529,7 +529,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	case outgrown:
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}
-	e.entry.Deadline = deadline
+	e.entry.Deadline, e.inserted = deadline, e.inserted || !e.exists && p.Level() >= LevelSharedTables
 	e.noteDefaults(nil, o.Mutations)
 	e.write(kind, changed)
 	p.prep.results[i].Count, p.prep.results[i].Version = count, unnumbered

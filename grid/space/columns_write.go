@@ -101,6 +101,24 @@ func (d *Definition) Mutate(key []byte, kind Kind, value []byte, ms []Mutation) 
 	return rules.completed(value, changed), nil
 }
 
+// Completed returns the value that an entry of a reader's table gets from a write: with the defaults and computed columns
+// that it leaves out. before is nil for a new entry.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) Completed(before, value []byte) []byte {
+	return columnRules(d.Source.Columns.List()).completed(before, value)
+}
+
+// LacksComputed reports whether a value leaves out a column to which a reader's table gives values.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) LacksComputed(value []byte) bool {
+	return slices.ContainsFunc(d.Source.Columns.List(), func(c Column) bool {
+		_, given := msgp.Field(value, c.Field)
+		return !given && c.Rules&ColumnComputed != 0
+	})
+}
+
 // mutateEntry is prepared.mutate for an entry of a space. If the entry does not exist, its value is the empty one.
 func (p *Partition) mutateEntry(sp *entries, e *Entry, exists bool, ms []Mutation) ([]byte, int, Code) {
 	if sp.columns == nil || e.Kind != KindFields {

@@ -73,7 +73,7 @@ func (p *Partition) placeEffects(c *Command) (several bool) {
 		if x := p.prep.find(p.space(o.Space), o.Key); x != nil {
 			at := o.Place
 			if c.Independent {
-				at = order.Place{Txn: uint32(start), Write: uint32(i + 1)}
+				at = order.Place{Txn: uint32(start), Write: uint32(i + 1), Absent: at.Absent}
 			}
 			writes = append(writes, placedWrite{effect: x, txn: x.addPlace(o, at)})
 		}
@@ -103,6 +103,7 @@ func (o *Op) writesRow() bool { return o.Code == OpWrite || o.Code == OpChange |
 func (e *effect) addPlace(o *Op, at order.Place) txnRange {
 	txn, removes := txnRange{at.Txn, at.Txn}, o.Code == OpTake
 	e.inseparable = e.inseparable || removes || o.Place.Write != 0
+	e.place.History = "" // it describes the value of one operation
 	switch {
 	case e.place.Write == 0:
 		e.place = at

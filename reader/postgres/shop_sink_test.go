@@ -233,13 +233,13 @@ func ordersOf(action string) string {
 		CREATE TABLE lines (of int REFERENCES orders ON DELETE CASCADE); INSERT INTO lines VALUES (1)`
 }
 
-// A row that a transaction moves away from a parent which it replaces, and back, is not lost to the cascade.
+// A row that a transaction writes before it replaces the parent is not lost to the cascade.
 func TestCascadeToARowOfTheSameTransaction(t *testing.T) {
 	for _, action := range []string{"CASCADE", "SET NULL"} {
 		t.Run(action, func(t *testing.T) {
 			s := newShop(t, ordersOf(action))
 			s.read("{table: customers, owner: grid}, {table: orders, owner: grid}")
-			s.commit(`orders 1 {"id":1,"customer":2}`, "customers 1", "customers 1 {}", `orders 1 {"id":1,"customer":1}`)
+			s.commit(`orders 1 {"id":1,"customer":1}`, "customers 1", "customers 1 {}")
 			rejected := s.wantRejected(1, "cascades to this row")
 			s.wantRows("SELECT id, customer FROM orders JOIN lines ON of = id", "(1,1)")
 			s.must(s.g.ReplayDeadLetter(s.bounded(), "shop", rejected[0]))
@@ -253,15 +253,16 @@ func TestCascadeToARowOfTheSameTransaction(t *testing.T) {
 	}
 }
 
-// A cascade to a row that has an entry gives a warning until the entry is deleted too.
+// Without a reader, a cascade to a row that has an entry gives a warning until the entry is deleted too.
 func TestCascadeToARowWithAnEntry(t *testing.T) {
-	s := newShop(t, ordersOf("CASCADE"))
-	s.read("{table: customers, owner: grid}, {table: orders, owner: grid}")
-	s.commit("orders 2", "customers 2")
+	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, up int REFERENCES t ON DELETE CASCADE)")
+	s.writeExisting(true)
+	s.commit("t 1 {}", `t 2 {"up":1}`, "t 3 {}", `t 4 {"up":3}`)
+	s.commit("t 4", "t 3")
 	s.wantWarnings()
-	s.commit("customers 1")
-	s.wantWarnings("a cascade has deleted 1 row of table orders")
-	s.commit("orders 1")
+	s.commit("t 1")
+	s.wantWarnings("a cascade has deleted 1 row of table t")
+	s.commit("t 2")
 	s.wantWarnings()
 	s.wantRejected(0, "")
 }

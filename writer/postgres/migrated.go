@@ -23,6 +23,8 @@ type migrations map[*layout]migration
 type migration struct {
 	version uint64         // 0 if there is no record
 	columns []space.Column // those that a migration concerns
+	// triggered are the fields that the database sets although their columns have no default.
+	triggered []string
 }
 
 // migrationOf returns the record of a step's table, which stays the same throughout the session.
@@ -33,7 +35,13 @@ func (o *orderedSession) migrationOf(s *step) migration {
 	}
 	if def := o.w.cfg.Definition(s.change.Space); def != nil {
 		m.version = def.Source.Columns.Version()
-		m.columns = slices.DeleteFunc(def.Source.Columns.List(), func(c space.Column) bool {
+		m.columns = def.Source.Columns.List()
+		for _, c := range m.columns {
+			if c.Rules&space.ColumnComputed != 0 && c.Rules&space.ColumnDrawn == 0 && c.Default == nil {
+				m.triggered = append(m.triggered, c.Field)
+			}
+		}
+		m.columns = slices.DeleteFunc(m.columns, func(c space.Column) bool {
 			return c.Rules&(space.ColumnStale|space.ColumnHeld|space.ColumnForwarded) == 0
 		})
 	}
@@ -58,10 +66,16 @@ func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, erro
 		return nil, why
 	}
 	o.noteUnmapped(current)
-	row.step = s
+	row.step, s.unmapped = s, current.unmapped
 	for _, c := range columns { // an outdated value must not come along with a whole row
 		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.name == c.Field })
 		if at >= 0 && c.Rules&space.ColumnStale != 0 && !inserts && !current.changes(c.Field) {
+			row.mask[at] = 0
+		}
+	}
+	for _, name := range o.migrationOf(s).triggered { // a write that leaves such a field out keeps its value
+		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.name == name })
+		if _, given := msgp.Field(current.change.Value, name); at >= 0 && !given && !inserts {
 			row.mask[at] = 0
 		}
 	}

@@ -49,7 +49,7 @@ func (o *orderedSession) writeTransactions(txns []*transaction) error {
 // writeFree writes transactions together. If the database refuses that, it bisects them to find the one at fault.
 func (o *orderedSession) writeFree(txns []*transaction) error {
 	if len(txns) == 1 {
-		err := o.solve(txns[0].steps, nil)
+		err := o.writeAlone(txns[0].steps)
 		switch {
 		case o.needsNewTransaction(err):
 			return errNewTransaction
@@ -62,7 +62,10 @@ func (o *orderedSession) writeFree(txns []*transaction) error {
 	all := make([][]step, len(txns))
 	deletes := false
 	for i, t := range txns {
-		all[i], deletes = t.steps, deletes || hasDelete(t.steps)
+		if all[i] = everyWrite(t.steps); all[i] == nil {
+			all[i] = t.steps
+		}
+		deletes = deletes || hasDelete(all[i])
 	}
 	err := o.attempt(deletes, nil, func() error { return o.run(all...) })
 	if !refusal(err) {
@@ -73,6 +76,18 @@ func (o *orderedSession) writeFree(txns []*transaction) error {
 		return err
 	}
 	return o.writeTransactions(txns[len(txns)/2:])
+}
+
+// writeAlone writes one transaction with all its writes. If the database refuses that, it gets the net effect. A delete that
+// would reach a dead letter is no such refusal, and neither is one that a new transaction may cure.
+func (o *orderedSession) writeAlone(net []step) error {
+	if all := everyWrite(net); all != nil {
+		err := o.attempt(hasDelete(all), nil, func() error { return o.run(all) })
+		if _, cascades := errors.AsType[*cascadeError](err); cascades || !refusal(err) || o.needsNewTransaction(err) {
+			return err
+		}
+	}
+	return o.solve(net, nil)
 }
 
 func hasDelete(steps []step) bool {
@@ -254,7 +269,7 @@ func (o *orderedSession) runTogether(steps []step) error {
 		sql, params = x.text(params)
 		clauses, all = append(clauses, fmt.Sprintf("grid_write%d AS (%s)", i, sql)), append(all, s)
 	}
-	return o.countCascades([][]step{steps}, func() error {
+	return o.writeNaming([][]step{steps}, func() error {
 		if _, err := o.tx.Conn().PgConn().ExecParams(o.ctx, "WITH "+strings.Join(clauses, ", ")+" SELECT", params, nil, nil, nil).Close(); err != nil {
 			return err
 		}

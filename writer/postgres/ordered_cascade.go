@@ -5,29 +5,36 @@ import (
 )
 
 // errCascaded refuses a transaction whose delete undoes one of its own writes.
-var errCascaded = &fault{"", "a later delete of the transaction cascades to this row, whose entry stays " +
+var errCascaded = &fault{"", "a delete of the transaction cascades to this row, whose entry stays " +
 	"(delete the entry, or replay the letter to accept the cascade and write the entry again)"}
 
 // exposedRows returns the writes of a transaction that one of its deletes may undo by mistake.
 //
-// The sink gets each row's net effect, at the place of its first write. If a row is moved away from its parent, the parent
+// Without a history, the sink has each row's net effect, at the place of its first write. If a row is moved away from its parent, the parent
 // is replaced, and the row is moved back, then the delete cascades here, and would not in SQL. So these are the last writes
-// of referring rows that come before a delete whose table is written again.
+// of referring rows that come before a delete whose table is written again. So are updates after such a delete, if it may
+// have set a reference to NULL: one that sets it again does not change the entry.
 func exposedRows(steps []step) (exposed []*step) {
 	if len(steps) < 3 || !hasDelete(steps) {
 		return nil
 	}
 	written, later, replaced := map[*layout]bool{}, map[entryID]bool{}, false
+	var updates []*step // after the step at hand
 	for i := len(steps) - 1; i >= 0; i-- {
 		s := &steps[i]
 		switch {
 		case s.kind == stepRefused:
+		case s.deletes() && written[s.layout]:
+			replaced, exposed, updates = true, append(exposed, updates...), nil
 		case s.deletes():
-			replaced = replaced || written[s.layout]
 		default:
-			t := &s.layout.traits
-			if written[s.layout] = true; replaced && s.kind != stepCreated && !later[s.id()] && (t.cascades || len(t.nulled) > 0) {
+			written[s.layout] = true
+			switch t := &s.layout.traits; {
+			case s.kind == stepCreated || later[s.id()]:
+			case replaced && t.acted():
 				exposed = append(exposed, s)
+			case s.kind == stepUpdate && len(t.nulled) > 0:
+				updates = append(updates, s)
 			}
 		}
 		later[s.id()] = true

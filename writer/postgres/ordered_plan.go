@@ -79,7 +79,7 @@ func (o *orderedSession) run(txns ...[]step) error {
 			if s.needsProbe() {
 				unsure = append(unsure, s)
 			}
-			if o.w.cfg.Journal && s.kind != stepCreated && (s.kind != stepDelete || s.change.Op == space.Removed) {
+			if o.w.cfg.Journal && s.kind != stepCreated && !s.intermediate && (s.kind != stepDelete || s.change.Op == space.Removed) {
 				journal = append(journal, s.item)
 			}
 		}
@@ -104,7 +104,7 @@ func (o *orderedSession) run(txns ...[]step) error {
 	if err := o.record(journal); err != nil {
 		return err
 	}
-	return o.countCascades(txns, p.send)
+	return o.writeNaming(txns, p.send)
 }
 
 // needsProbe reports whether the step's statement depends on what the table has under its key.
@@ -339,6 +339,8 @@ func (p *plan) deleteSpelled(rows []*rowValues) error {
 			return &stepError{s, 1, &fault{
 				s.layout.keyColumn().name, "the row stays, because the key is not spelled as PostgreSQL prints it (delete the row in SQL, or drop the letter)",
 			}}
+		} else if !is.exists && s.layout.traits.policies {
+			p.unwritten = append(p.unwritten, s)
 		}
 	}
 	if len(deletes) == 0 {
@@ -359,7 +361,16 @@ func (p *plan) checkUnwritten() error {
 		if s.kind == stepDelete {
 			what = verbDelete
 		}
-		if meant == found[s.row()].asSpelled() || meant != (what == verbInsert) { // or a later step has undone this one
+		if meant != (what == verbInsert) { // a later step has undone this one
+			continue
+		}
+		skipped := meant != found[s.row()].asSpelled()
+		if !skipped && what == verbDelete {
+			if skipped, err = p.o.hiddenRow(s); err != nil {
+				return err
+			}
+		}
+		if !skipped {
 			continue
 		}
 		if err := p.o.skipped(s.layout, s.layout.traits.rowSkipping, what, s.change.Key); err != nil {

@@ -21,6 +21,11 @@ func (p presence) asSpelled() bool { return p.exists && !p.misspelled }
 
 // probe looks up the rows of steps, in one round trip for each table.
 func (o *orderedSession) probe(steps []*step, versions bool) (map[rowID]presence, error) {
+	return o.probeWhere(steps, versions, o.w.cfg.whereOf)
+}
+
+// probeWhere is probe with another condition for presence.outside.
+func (o *orderedSession) probeWhere(steps []*step, versions bool, where func(*layout) string) (map[rowID]presence, error) {
 	byTable, seen := map[*layout][]*rowValues{}, make(map[rowID]bool, len(steps))
 	for _, s := range steps {
 		if seen[s.row()] {
@@ -38,7 +43,7 @@ func (o *orderedSession) probe(steps []*step, versions bool) (map[rowID]presence
 		}
 		queries := make([]query, len(parts))
 		for i, part := range parts {
-			queries[i] = l.probeQuery(part, o.w.cfg.whereOf(l), versions)
+			queries[i] = l.probeQuery(part, where(l), versions)
 		}
 		inexact := l.existing.spelling != spellingExact
 		err := o.selectAll(queries, inexact, func(part int, v [][]byte) {
@@ -92,6 +97,12 @@ func (o *orderedSession) differs(s *step, compared func(*layoutColumn) bool) (bo
 	if err != nil {
 		return false, err
 	}
+	return o.rowDiffers(row, compared)
+}
+
+// rowDiffers is differs for encoded values, whose mask it changes.
+func (o *orderedSession) rowDiffers(row *rowValues, compared func(*layoutColumn) bool) (bool, error) {
+	s := row.step
 	for i := range row.mask {
 		if !s.layout.isKey(i) && !compared(&s.layout.columns[i]) {
 			row.mask[i] = 0

@@ -28,12 +28,17 @@ type step struct {
 	layout *layout // nil if the space is gone
 	before []byte  // of a stepUpdate
 	reason string  // of a stepRefused
-	// ifAbsent says of a stepCreate that the client has asked for an insert, so no row is overwritten.
+	// ifAbsent says of a stepCreate that the write rests on the absence of the key, so no row is overwritten.
 	ifAbsent bool
 	// defaulted is the change that has given the entry of a stepCreate its defaults, or nil: see guardDefaults.
 	defaulted *space.Change
 	// position orders the steps of a transaction, or of all dead letters.
 	position uint64
+	// history is that of the entry in its transaction, if the table needs it. intermediate marks a step from there that is not the last.
+	history      order.History
+	intermediate bool
+	// neverWritten says of a stepDelete that the insert of its entry was refused, and unmapped that a field has no column.
+	neverWritten, unmapped bool
 }
 
 func (s *step) id() entryID { return entryID{place{s.partition, s.change.Space}, string(s.change.Key)} }
@@ -53,8 +58,11 @@ func (o *orderedSession) stepsOf(items []item, refusals map[datapump.LetterID]st
 		if !s.classify(refusals) {
 			continue
 		}
+		if s.ifAbsent = s.ifAbsent || s.kind == stepCreate && mark.Place.Absent && s.layout.existing.ofReader; mark.Place.History != "" && s.needsHistory() {
+			s.history = mark.Place.History
+		}
 		if mark.Place.Deleted != 0 && s.replacesRow() {
-			steps = append(steps, step{item: x, kind: stepDelete, layout: s.layout, position: uint64(mark.Place.Deleted)})
+			steps = append(steps, step{item: x, kind: stepDelete, layout: s.layout, position: uint64(mark.Place.Deleted), history: s.history})
 			s.kind = stepCreate
 		}
 		steps, placed = append(steps, s), placed && mark.Place.Write != 0
@@ -138,6 +146,7 @@ func fold(steps []step, next step, ofReader bool) []step {
 	case next.deletes() && steps[0].kind == stepCreate && ofReader:
 		return nil
 	case next.deletes():
+		next.neverWritten = steps[0].kind == stepCreate
 		return append(steps[:0], next)
 	case last.kind == stepDelete:
 		return append(steps, next)

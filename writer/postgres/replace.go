@@ -192,7 +192,7 @@ func (r *resync) sift(s *session, entries []staged, known places, x *pass, halvi
 	for i := range entries {
 		items[i], written = entries[i].item, append(written, entries[i].at)
 	}
-	err = s.within(func() error { return s.write(items, known) })
+	err = s.within(func() error { return s.writeResynced(items, known, r.after) })
 	if err == nil || !forGood(err) {
 		return written, err
 	}

@@ -26,6 +26,9 @@ type tableTraits struct {
 	// cascades says that the delete of a parent deletes its rows, and nulled are the columns that it sets instead.
 	cascades bool
 	nulled   []string
+	resets   bool // one of those gets its default
+	// paths lead to the tables that its deletes reach, if it is a reader's.
+	paths []cascadePath
 	// family is the table with its partitions, or with the tables that inherit from it.
 	family []uint32
 }
@@ -33,6 +36,9 @@ type tableTraits struct {
 func (t *tableTraits) constrains(column string) bool {
 	return t.computed || slices.Contains(t.constrained, column)
 }
+
+// acted reports whether the delete of a parent changes the table.
+func (t *tableTraits) acted() bool { return t.cascades || len(t.nulled) > 0 }
 
 // independent reports whether nothing depends on when the table's rows are written.
 func (t *tableTraits) independent() bool { return !t.triggers && !t.related }
@@ -56,7 +62,8 @@ const (
 			row_security_active(c.oid), EXISTS (SELECT FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype = 'c' WHERE root = c.oid),
 			ARRAY(SELECT DISTINCT attname::text FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype IN ('n', 'd')
 				JOIN pg_attribute ON attrelid = f.oid AND attnum = ANY (conkey) WHERE root = c.oid),
-			ARRAY(SELECT oid FROM family WHERE root = c.oid)
+			ARRAY(SELECT oid FROM family WHERE root = c.oid),
+			EXISTS (SELECT FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype = 'd' WHERE root = c.oid)
 		FROM pg_class c WHERE c.oid = ANY ($1)`
 
 	// traitsStamp changes with the columns, rules and row security of the tables $1, whose names are $2, and with the
@@ -81,6 +88,7 @@ type traitsRow struct {
 	Policies, Cascades bool
 	Nulled             []string
 	Family             []uint32
+	Resets             bool
 }
 
 // readTraitsStamp returns traitsStamp for the mapped tables.
@@ -131,12 +139,15 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 			t := &tables[at]
 			l.traits = tableTraits{
 				rowSkipping: rowSkipping{triggers: t.Triggers, policies: t.Policies}, constrained: t.Constrained, computed: t.Computed,
-				cascades: t.Cascades, nulled: t.Nulled, family: t.Family,
+				cascades: t.Cascades, nulled: t.Nulled, resets: t.Resets, family: t.Family,
 				refers: len(t.Parents) > 0, related: t.Related || len(t.Parents) > 0, depth: depthOf(l.oid, parents, depths),
 			}
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.readCascadePaths(ctx, tx)
 }
 
 // depthOf returns tableTraits.depth by a depth-first search, which depths memoizes.

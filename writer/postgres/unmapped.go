@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	reader "github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -34,6 +35,7 @@ func (o *orderedSession) noteUnmapped(s *step) {
 		}
 		if before, _ := msgp.Field(s.before, string(name)); !bytes.Equal(before, value) {
 			o.w.unmapped.add(unmappedField{x.mapping.Space, string(name)}, s.change.Key)
+			s.unmapped = true
 		}
 	}
 }
@@ -69,7 +71,7 @@ func (u *unmappedFields) warnings() (all []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for f, key := range u.first {
-		all = append(all, fmt.Sprintf("field %s of space %s had no column and was not written, first in entry %q "+
+		all = append(all, fmt.Sprintf("field %s of space %s "+reader.NoColumn+", first in entry %q "+
 			"(add the column before you write the field, or stop writing it)", f.field, f.space, key))
 	}
 	slices.Sort(all)

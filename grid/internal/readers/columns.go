@@ -12,6 +12,9 @@ import (
 // maxRenamed limits the former names of columns that a space refuses. Beyond it, those of finished migrations are forgotten.
 const maxRenamed = 16
 
+// anyField stands for all fields in the result of a sample, if a resync keeps the rows from being compared.
+const anyField = ""
+
 // columnsRecord is what a host has last seen of a table that the grid owns, and what migrations have left to do. It is
 // pure, and is stored before the space's definition is derived from it. Fields always have the names of their columns.
 type columnsRecord struct {

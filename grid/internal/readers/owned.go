@@ -33,6 +33,7 @@ type ownedTables struct {
 	// These belong to the goroutine of loop.
 	tables    []*ownedTable
 	rereading sync.WaitGroup
+	named     namedPass
 	away      bool // the last look at the catalog has failed
 }
 
@@ -145,7 +146,9 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 	if done = asked; away != nil && !o.away {
 		done = 0 // one broken connection does not end a wait
 	}
-	o.away = away != nil
+	if o.away = away != nil; !o.away {
+		asked, differences = o.stepNamed(ctx, db, asked) // the rereaders' round comes after its changes
+	}
 	for _, t := range o.tables {
 		var version string
 		if away == nil {

@@ -114,7 +114,7 @@ func (t *ownedTable) compare(ctx context.Context) error {
 			return err
 		}
 		for _, name := range doubtful {
-			if slices.Contains(different, name) {
+			if slices.Contains(different, name) || slices.Contains(different, anyField) {
 				next.replace(name)
 			}
 		}
@@ -147,6 +147,9 @@ func (t *ownedTable) sample(ctx context.Context) ([]string, error) {
 	found, err := t.from.Reread(ctx, t.reader.Name, t.index, def.ID, keys)
 	if err != nil {
 		return nil, databaseError{err}
+	}
+	if len(keys) > 0 && len(found.Watermarks) < len(t.router.State().Table) {
+		return []string{anyField}, nil
 	}
 	entries, err := readEntries(ctx, t.router, def.ID, keys)
 	if err != nil {

@@ -42,6 +42,7 @@ type waitingKey struct {
 	migrating bool
 	obstacle  obstacle
 	retryAt   time.Time
+	recreated bool // by a transaction, since the key began to wait
 	absent    bool // the last round has found no entry and no claim
 }
 
@@ -70,6 +71,7 @@ func (w *waitingKeys) forget() {
 
 // note takes in a change of the space.
 func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
+	defer w.noteRecreated(c)
 	k := w.keys[string(c.Key)]
 	switch {
 	case c.Op == space.Removed:

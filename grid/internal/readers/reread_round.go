@@ -123,7 +123,7 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 			k.created = 0
 		}
 		var patches []space.FieldPatch
-		patches, v.complete = w.policy.patches(e.Value, row.Value, func(name string) bool { return k.changedAfter(v.watermark, name) })
+		patches, v.complete = w.policyFor(k).patches(e.Value, row.Value, func(name string) bool { return k.changedAfter(v.watermark, name) })
 		if len(patches) == 0 {
 			w.settle(key, k, v.watermark, v.complete)
 			break

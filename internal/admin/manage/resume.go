@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -16,6 +17,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
+
+// resyncAttempts bounds the requests for one resync. Only the present leaders get a request, so after an election a partition
+// that a cold start has stopped needs another.
+const resyncAttempts = 8
 
 func resumeSink(ctx context.Context, g *grid.Grid, name string) error {
 	if err := g.AlterSink(ctx, name, grid.SinkAlteration{Paused: new(false)}); err != nil {
@@ -95,13 +100,12 @@ func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
 }
 
 func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pruned, err error) {
-	if err := g.ResyncSink(ctx, name); err != nil {
-		return pruned, err
+	for range resyncAttempts {
+		if err = resyncAndFlush(ctx, g, name); err == nil || !strings.Contains(err.Error(), source.MissedChanges) {
+			break
+		}
 	}
-	if err := resumeSink(ctx, g, name); err != nil {
-		return pruned, err
-	}
-	if err := g.FlushSink(ctx, name); err != nil {
+	if err != nil {
 		return pruned, err
 	}
 	answer, err := askReader(ctx, g, source.DoPrune, name)
@@ -110,6 +114,16 @@ func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pru
 	}
 	err = errors.Join(json.Unmarshal(answer, &pruned), g.FlushSink(ctx, name))
 	return pruned, err
+}
+
+func resyncAndFlush(ctx context.Context, g *grid.Grid, name string) error {
+	if err := g.ResyncSink(ctx, name); err != nil {
+		return err
+	}
+	if err := resumeSink(ctx, g, name); err != nil {
+		return err
+	}
+	return g.FlushSink(ctx, name)
 }
 
 func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"slices"
 )
 
 // field is the numbered field of a change that holds its Mark.
@@ -67,7 +68,21 @@ type Place struct {
 	Write uint32
 	// Deleted is not 0 if the transaction removed the entry before it wrote it. It is the number of that removal.
 	Deleted uint32
+	// Absent says that the transaction has read the key and found no entry, so its write is an insert-if-absent.
+	Absent bool
+	// History is empty unless the transaction has written the entry several times, and its client has sent that.
+	History History
 }
+
+// These flags are added to the encoded Place.Txn, from the level of shared tables on.
+const (
+	placeAbsent = 1 << (32 + iota)
+	placeHistory
+	placeEnd
+)
+
+// Detailed reports whether p has more than its numbers.
+func (p *Place) Detailed() bool { return p.Absent || p.History != "" }
 
 // AddWrite records a write with the given number. It must be the first one, or follow a removal. Other writes leave the
 // place as it is, because writes of other entries may have referred to the entry meanwhile.
@@ -79,7 +94,18 @@ func (p *Place) AddRemoval(number uint32) { p.Write, p.Deleted = cmp.Or(p.Delete
 
 // Append appends the binary form of p, which [ReadPlace] reads.
 func (p Place) Append(dst []byte) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.Txn)), uint64(p.Write)), uint64(p.Deleted))
+	first := uint64(p.Txn)
+	if p.Absent {
+		first |= placeAbsent
+	}
+	if p.History != "" {
+		first |= placeHistory
+	}
+	dst = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(dst, first), uint64(p.Write)), uint64(p.Deleted))
+	if p.History != "" {
+		dst = append(binary.AppendUvarint(dst, uint64(len(p.History))), p.History...)
+	}
+	return dst
 }
 
 // ReadPlace reads a place and returns the bytes after it. ok is false if b is malformed.
@@ -112,7 +138,11 @@ func (m *Mark) AppendField(dst []byte) []byte {
 	if dst = m.Place.Append(m.Stamp.Append(dst)); !m.Prepared.IsZero() {
 		dst = m.Prepared.Append(dst)
 	}
-	dst[start-1] = byte(len(dst) - start) // below 128, so one byte is its varint
+	const oneByte = 1 << 7
+	if length := len(dst) - start; length >= oneByte {
+		return slices.Replace(dst, start-1, start, binary.AppendUvarint(nil, uint64(length))...)
+	}
+	dst[start-1] = byte(len(dst) - start)
 	return dst
 }
 
@@ -158,4 +188,13 @@ func (r *reader) uint32() uint32 {
 
 func (r *reader) stamp() Stamp { return Stamp{Term: r.uvarint(), Count: r.uvarint(), Sub: r.uvarint()} }
 
-func (r *reader) place() Place { return Place{Txn: r.uint32(), Write: r.uint32(), Deleted: r.uint32()} }
+func (r *reader) place() Place {
+	first := r.uvarint()
+	p := Place{Txn: uint32(first & math.MaxUint32), Write: r.uint32(), Deleted: r.uint32(), Absent: first&placeAbsent != 0}
+	if first&placeHistory != 0 {
+		p.History = History(r.bytes())
+		r.failed = r.failed || p.History == "" || len(p.History) > MaxHistoryBytes
+	}
+	r.failed = r.failed || first >= placeEnd
+	return p
+}

@@ -76,6 +76,7 @@ func (b *offerBuilder) add(changes []space.Change) error {
 		c.More, err = b.distanceToLast(command)
 	case marked && c.Txn != (space.TxnID{}):
 		// This may be the home of a two-phase commit, whose stamp is that of the whole transaction.
+		mark.Place.History = ""
 		c = space.Change{Seq: c.Seq, Op: space.Claimed, At: c.At, Txn: c.Txn, Extra: mark.AppendField(nil)}
 	default:
 		return nil
@@ -114,5 +115,5 @@ func borrowedMark(command []space.Change, fallback order.Mark) *order.Mark {
 }
 
 func sizeOf(c *space.Change) int {
-	return len(c.Key) + len(c.Value) + len(c.Before) + len(c.Element) + changeOverhead
+	return len(c.Key) + len(c.Value) + len(c.Before) + len(c.Element) + len(c.Extra) + changeOverhead
 }

@@ -1,10 +1,22 @@
 package suite
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 func connectors() []Suite {
 	const readers = chaos + "pgreaders"
 	const newest = `PATH="$(NEWEST_POSTGRES)/bin:$PATH"`
+	const install = `test -x "$(NEWEST_POSTGRES)/bin/initdb" || micromamba create --yes --quiet --prefix "$(NEWEST_POSTGRES)" --channel conda-forge postgresql=18`
+	const oracle, fullOracle = "./internal/proof/pgoracle", uncached + "-parallel 4 -oracle.grids=2 -oracle.schemas=200 -oracle.transactions=500"
+	quarters := func(first int) (parts []Part) {
+		const schemas = 50
+		for seed := first; seed < first+4*schemas; seed += schemas {
+			parts = append(parts, part(fmt.Sprint("from-", seed), 8*minute, fmt.Sprintf("ARGS=-oracle.seed=%d -oracle.schemas=%d", seed, schemas)))
+		}
+		return parts
+	}
 	return []Suite{
 		{
 			Name: "write-behind", About: "100,000 drawn transactions through the grid and as SQL, with faults; all tables must be equal",
@@ -12,6 +24,18 @@ func connectors() []Suite {
 			steps: runs(proof(readers, "AsIfItHadRun|HalfATransfer|ChangesOver",
 				uncached+`-oracle.transactions=100000 -oracle.sums=10000 -oracle.pause=12s -oracle.released="$(scripts/released 427538a1)"`)),
 			parts: cutAll(byTest(7*minute, "TestDatabaseEndsAsIfItHadRunTheTransactions")),
+		},
+		{
+			Name: "tables", About: "100,000 transactions on 200 drawn schemas, with migrations and faults; entries and rows never differ in silence",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 30 * minute, Builds: binary,
+			steps: runs(proof(oracle, "NeverDiffer", fullOracle)),
+			parts: cutAll(quarters(1)),
+		},
+		{
+			Name: "tables-newest", About: "`tables` on PostgreSQL 18 from conda-forge, with other schemas",
+			Kind: Long, Needs: []Need{micromamba}, Cores: Computes, Usual: 30 * minute, Builds: binary,
+			steps: runs(sh(install), proof(oracle, "NeverDiffer", fullOracle+" -oracle.seed=201").env(newest)),
+			parts: cutAll(quarters(201)),
 		},
 		{
 			Name: "pump-faults", About: "eight fault scenarios against the data pump; prints a line of JSON for each store",
@@ -46,7 +70,7 @@ func connectors() []Suite {
 			Name: "connectors-postgres-newest", About: "the tests of readers on PostgreSQL 18 from conda-forge",
 			Kind: Long, Needs: []Need{micromamba}, Cores: OneCore, Usual: 4 * minute,
 			steps: runs(
-				sh(`test -x "$(NEWEST_POSTGRES)/bin/initdb" || micromamba create --yes --quiet --prefix "$(NEWEST_POSTGRES)" --channel conda-forge postgresql=18`),
+				sh(install),
 				test("./reader/postgres ./internal/server/sinkkinds", "", "-count=1 $(ARGS)").env(newest),
 				test("./cmd/spacegrid", "^TestScripts$/^reader", "-count=1 $(ARGS)").env(newest),
 			),

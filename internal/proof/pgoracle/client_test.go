@@ -1,0 +1,190 @@
+//go:build proof
+
+package pgoracle
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+const (
+	// otherSpace is written beside the tables, by no sink. otherKeys reach all partitions.
+	otherSpace = "other"
+	otherKeys  = 24
+)
+
+// client is an application of the grid.
+type client struct {
+	*Schema
+	ctx context.Context
+	g   *grid.Grid
+}
+
+func goValue(v Value) any {
+	text, quoted := v.Unquoted()
+	if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+		return at
+	}
+	if n, err := strconv.Atoi(text); err == nil && !quoted {
+		return n
+	}
+	if v == Null {
+		return nil
+	}
+	return text
+}
+
+func encoded(w *Write) []byte {
+	fields := map[string]any{}
+	for name, v := range w.Set {
+		fields[name] = goValue(v)
+	}
+	value, _ := grid.Marshal(fields) // these types always encode
+	return value
+}
+
+func changeParts(w *Write) (parts []grid.ChangePart) {
+	for name, v := range w.Set {
+		parts = append(parts, grid.Set(name, goValue(v)))
+	}
+	for name, v := range w.Add {
+		n, _ := strconv.Atoi(string(v)) // only numbers are added
+		parts = append(parts, grid.Add(name, n))
+	}
+	return parts
+}
+
+// commit sends a single write as a plain operation, and several as a transaction. Every other of those also writes another space.
+func (c *client) commit(t Transaction) error {
+	ctx, cancel := context.WithTimeout(c.ctx, patience)
+	defer cancel()
+	if len(t) == 1 {
+		return c.writeAlone(ctx, &t[0])
+	}
+	return c.g.Transact(ctx, func(tx *grid.Tx) error {
+		if len(t)%2 == 0 {
+			if err := tx.Write(otherSpace, grid.Entry{Key: []byte(t[0].Key.ID), Value: []byte("x")}); err != nil {
+				return err
+			}
+		}
+		for i := range t {
+			if err := writeIn(tx, c.Space(t[i].Key.Table), &t[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func writeIn(tx *grid.Tx, name string, w *Write) (err error) {
+	key := []byte(w.Key.ID)
+	switch w.Kind {
+	case Update:
+		_, err = tx.Change(name, key, changeParts(w)...)
+	case Delete:
+		_, err = tx.Delete(name, key)
+	case Take:
+		_, err = tx.Take(name, key)
+	case Insert:
+		if _, err = tx.Read(name, key); !errors.Is(err, grid.ErrNotFound) {
+			return errors.Join(err, grid.ErrExists)
+		}
+		fallthrough
+	case Put, Replace:
+		err = tx.Write(name, grid.Entry{Key: key, Value: encoded(w), Kind: grid.Fields})
+	}
+	return err
+}
+
+func (c *client) writeAlone(ctx context.Context, w *Write) error {
+	name := c.Space(w.Key.Table)
+	if w.Kind == Update {
+		_, err := c.g.Change(ctx, name, []byte(w.Key.ID), changeParts(w)...)
+		return err
+	}
+	def, err := c.g.Describe(ctx, name)
+	if err != nil {
+		return err
+	}
+	op := space.Op{Code: space.OpWrite, Space: def.ID, Key: []byte(w.Key.ID), Kind: space.KindFields, Value: encoded(w)}
+	switch w.Kind {
+	case Insert:
+		op.Mode = space.ModeInsert
+	case Delete:
+		op = space.Op{Code: space.OpTake, Space: def.ID, Key: op.Key}
+	case Take:
+		op = space.Op{Code: space.OpTake, Space: def.ID, Key: op.Key, Flags: space.FlagReturn}
+	case Put, Replace, Update:
+	}
+	b := c.g.NewBatch()
+	b.Do(op)
+	if err := c.g.Run(ctx, b); err != nil {
+		return err
+	}
+	_, err = b.Result(0)
+	return err
+}
+
+// writeOtherSpace sends a command to every partition.
+func (c *client) writeOtherSpace() error {
+	def, err := c.g.Describe(c.ctx, otherSpace)
+	if err != nil {
+		return err
+	}
+	b := c.g.NewBatch()
+	for i := range otherKeys {
+		b.Set(def.ID, []byte(strconv.Itoa(i)), []byte("x"))
+	}
+	return c.g.Run(c.ctx, b)
+}
+
+// lookUp reads all keys of the tables that load on a miss.
+func (c *client) lookUp() error {
+	b := c.g.NewBatch()
+	for _, t := range c.Tables {
+		def, err := c.g.Describe(c.ctx, c.Space(t.Name))
+		if err != nil {
+			return err
+		}
+		for _, k := range t.Keys() {
+			b.Get(def.ID, []byte(k.ID))
+		}
+	}
+	return c.g.Run(c.ctx, b)
+}
+
+// entries returns those in memory.
+func (c *client) entries(tables ...*Table) (Rows, error) {
+	all := Rows{}
+	for _, t := range tables {
+		def, err := c.g.Describe(c.ctx, c.Space(t.Name))
+		var from grid.Bookmark
+		for done := false; !done && err == nil; {
+			var page []grid.Entry
+			page, from, done, err = c.g.Page(c.ctx, def.ID, from, 4*keysPerTable)
+			for _, e := range page {
+				var fields map[string]any
+				err = errors.Join(err, grid.Unmarshal(e.Value, &fields))
+				all[Key{t.Name, string(e.Key)}] = rowOf(fields)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (c *client) letters() ([]grid.DeadLetter, error) {
+	return c.g.DeadLetters(c.ctx, c.Name(), grid.DeadLetterID{}, 1000)
+}
+
+func (c *client) keyOf(l *grid.DeadLetter) Key {
+	return Key{strings.TrimPrefix(l.Space, c.Space("")), string(l.Key)}
+}

@@ -1,0 +1,220 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	reader "github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// A reader's sink names the rows that the actions of foreign keys reach, so that their entries follow. Before a run of
+// statements with a delete, it follows the foreign keys from the rows that are deleted or get another parent. Afterwards it
+// looks which of those it has found are gone or have lost a reference. That takes a few round trips for the whole run.
+
+const (
+	// maxReached bounds the rows that one run follows, and maxPaths the paths from one table. A cascade beyond them is only counted.
+	maxReached = 1 << 20
+	maxPaths   = 256
+
+	// actionsQuery returns the foreign keys with an action on delete, whose columns the role may read.
+	actionsQuery = `SELECT confrelid, conrelid, conrelid::regclass::text, confdeltype::text,
+			ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
+			ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at)
+		FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND confdeltype IN ('c', 'n', 'd') AND has_schema_privilege(connamespace, 'USAGE')
+			AND (SELECT bool_and(has_column_privilege(confrelid, n, 'SELECT')) FROM unnest(confkey) n)
+			AND (SELECT bool_and(has_column_privilege(conrelid, n, 'SELECT')) FROM unnest(conkey) n)
+		ORDER BY oid`
+)
+
+// foreignKey is a row of actionsQuery.
+type foreignKey struct {
+	Parent, Child         uint32
+	Table                 string // the child's name in SQL
+	Action                string
+	Referenced, Referring []string
+}
+
+func (k *foreignKey) deletes() bool { return k.Action == "c" }
+
+// cascadePath leads from one mapped table to another, through cascades in tables that are not mapped.
+type cascadePath struct {
+	keys []*foreignKey
+	to   *layout
+}
+
+func (p *cascadePath) last() *foreignKey { return p.keys[len(p.keys)-1] }
+
+// readCascadePaths completes the traits of a reader's tables.
+func (c *catalog) readCascadePaths(ctx context.Context, tx pgx.Tx) error {
+	mapped := map[uint32]*layout{}
+	for _, l := range c.layouts() {
+		if l.existing != nil && l.existing.ofReader {
+			mapped[l.oid] = l
+		}
+	}
+	if !slices.ContainsFunc(c.layouts(), func(l *layout) bool { return mapped[l.oid] != nil && l.traits.acted() }) {
+		return nil
+	}
+	rows, err := tx.Query(ctx, actionsQuery)
+	if err != nil {
+		return err
+	}
+	keys, err := pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[foreignKey])
+	for _, l := range mapped {
+		l.traits.paths = cascadePaths(l.oid, keys, mapped)
+	}
+	return err
+}
+
+// cascadePaths is a breadth-first search, in which no path uses a foreign key twice.
+func cascadePaths(from uint32, keys []*foreignKey, mapped map[uint32]*layout) (paths []cascadePath) {
+	for queue, steps := [][]*foreignKey{nil}, 0; len(queue) > 0 && steps < maxPaths; queue, steps = queue[1:], steps+1 {
+		before, table := queue[0], from
+		if len(before) > 0 {
+			table = before[len(before)-1].Child
+		}
+		for _, k := range keys {
+			switch {
+			case k.Parent != table || slices.Contains(before, k):
+			case mapped[k.Child] != nil:
+				paths = append(paths, cascadePath{append(slices.Clip(before), k), mapped[k.Child]})
+			case k.deletes():
+				queue = append(queue, append(slices.Clip(before), k))
+			}
+		}
+	}
+	return paths
+}
+
+// query selects the keys at the end of the path, for some rows at its beginning.
+func (p *cascadePath) query(from *layout, keys [][]byte) query {
+	params, table, match := from.keyTable(keys)
+	rows := fmt.Sprintf("%s JOIN %s t ON %s", table, from.table.quoted(), match)
+	for _, k := range p.keys {
+		rows = fmt.Sprintf("%s t WHERE (%s) IN (SELECT %s FROM %s)", k.Table, columnsOfT(k.Referring), columnsOfT(k.Referenced), rows)
+	}
+	return query{"SELECT " + p.to.keySelection() + " FROM " + rows, params, allBinary}
+}
+
+func columnsOfT(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = "t." + quote(name)
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// reachableRows returns the rows that the deletes of txns may change, other than those whose entries they delete too. It must
+// be called before they are written.
+func (o *orderedSession) reachableRows(txns [][]step) ([]*step, error) {
+	seeds, rows, deleted := o.cascadeSeeds(txns)
+	followed := map[rowID]bool{}
+	for len(seeds) > 0 && len(rows) < maxReached {
+		var queries []query
+		var paths []*cascadePath
+		for l, keys := range seeds {
+			for i := range l.traits.paths {
+				queries, paths = append(queries, l.traits.paths[i].query(l, keys)), append(paths, &l.traits.paths[i])
+			}
+		}
+		seeds = map[*layout][][]byte{}
+		err := o.selectAll(queries, true, func(i int, values [][]byte) {
+			to := paths[i].to
+			if key := to.keyOf(values); key != nil && len(rows) < maxReached {
+				s := keyStep(to, key)
+				if rows = append(rows, s); paths[i].last().deletes() && len(to.traits.paths) > 0 && !followed[s.row()] {
+					seeds[to], followed[s.row()] = append(seeds[to], key), true
+				}
+			}
+		})
+		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && strings.HasPrefix(pg.Code, "42") { // such as an operator outside the search path
+			o.w.log.Warn("postgres: the rows that a cascade reaches cannot be found, so their entries stay as they are", "sink", o.w.cfg.Name, "err", err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return slices.DeleteFunc(rows, func(s *step) bool { return deleted[s.row()] }), nil
+}
+
+// cascadeSeeds returns the keys from which cascades may start, the rows that get a reference before a delete that can reach
+// their table, and those whose last step is a delete.
+func (o *orderedSession) cascadeSeeds(txns [][]step) (seeds map[*layout][][]byte, referring []*step, deleted map[rowID]bool) {
+	seeds, deleted = map[*layout][][]byte{}, map[rowID]bool{}
+	reachable := map[*layout]bool{}
+	for _, steps := range slices.Backward(txns) {
+		for i := range slices.Backward(steps) {
+			s := &steps[i]
+			if s.kind == stepRefused || s.kind == stepCreated {
+				continue
+			}
+			if _, later := deleted[s.row()]; !later {
+				deleted[s.row()] = s.deletes()
+			}
+			switch l := s.layout; {
+			case s.deletes() && len(l.traits.paths) > 0 && o.readerRuns(s):
+				l.markReachable(reachable)
+			case !s.deletes() && reachable[l] && (s.kind != stepUpdate || slices.ContainsFunc(l.traits.constrained, s.changes)):
+				if referring = append(referring, s); s.kind == stepCreate || len(l.traits.paths) == 0 {
+					continue
+				}
+			default:
+				continue
+			}
+			seeds[s.layout] = append(seeds[s.layout], s.change.Key)
+		}
+	}
+	return seeds, referring, deleted
+}
+
+// markReachable adds the tables to which the delete of a row can cascade.
+func (l *layout) markReachable(reachable map[*layout]bool) {
+	for _, p := range l.traits.paths {
+		if !reachable[p.to] {
+			reachable[p.to] = true
+			p.to.markReachable(reachable)
+		}
+	}
+}
+
+// nameReached records those of rows that are gone, or may have lost a reference.
+func (o *orderedSession) nameReached(rows []*step) error {
+	found, err := o.probeWhere(rows, false, func(l *layout) string {
+		terms := []string{fmt.Sprint(!l.traits.resets)}
+		for _, name := range l.traits.nulled {
+			if l.existing.fields[name] {
+				terms = append(terms, quote(name)+" IS NOT NULL")
+			}
+		}
+		return strings.Join(terms, " AND ")
+	})
+	if err != nil {
+		return err
+	}
+	var named []*step
+	seen := map[rowID]bool{}
+	for _, s := range rows {
+		is := found[s.row()]
+		if seen[s.row()] || is.exists && (!is.outside || !s.mayRefer()) {
+			continue
+		}
+		if named, seen[s.row()] = append(named, s), true; !is.exists {
+			o.cascaded[s.layout]-- // its entry follows, so there is nothing to warn of
+		}
+	}
+	return o.nameKeys(reader.NamedCascade, named)
+}
+
+// mayRefer reports whether the row of a step may have a reference that a delete sets.
+func (s *step) mayRefer() bool {
+	return s.change.Value == nil || slices.ContainsFunc(s.layout.traits.nulled, func(name string) bool {
+		value, given := msgp.Field(s.change.Value, name)
+		return !given || msgp.KindOf(value) != msgp.Nil
+	})
+}
