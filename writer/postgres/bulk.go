@@ -45,6 +45,7 @@ func (w *Writer) FenceMany(ctx context.Context, fences []datapump.Fence) (map[sp
 				refused[p] = err
 			case !m.leadsTo(&f):
 				refused[p] = b.otherHistory(&f, m)
+			case w.SharesRows() && m.seq != 0: // the caller of Fence finds out whether the database has been set back
 			case !b.held[p] && (isNew || bytes.Equal(digest, b.digest)):
 				standings[p] = datapump.Standing{Seq: m.seq, Settled: m.settled}
 				if isNew {

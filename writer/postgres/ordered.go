@@ -39,6 +39,7 @@ type orderedSession struct {
 	retryLater bool
 
 	migrations migrations
+	sharing    *sharedBatch // nil unless transactions are being written, and some table is shared
 }
 
 // transaction is the changes of one transaction of the grid.
@@ -46,6 +47,13 @@ type transaction struct {
 	number uint64
 	items  []item
 	steps  []step
+
+	// The rest is set only if some table is shared. all has the steps, including those that need no statement.
+	all []step
+	// queue names the space whose function gets the transaction if it is rejected. Without one it is held instead.
+	queue string
+	// conflict is why it is rejected, or nil. That is refused if the database has refused it.
+	conflict, refused error
 }
 
 // Standings returns how far the sink has come in each partition, as datapump.OrderedSink says.
@@ -220,7 +228,7 @@ func (o *orderedSession) writeAll(txns []*transaction, refusals map[datapump.Let
 		if spaces {
 			err = o.writeSpaceChanges(txns[:n])
 		} else if err = o.makeSteps(txns[:n], refusals); err == nil {
-			err = o.writeTransactions(txns[:n])
+			err = o.writeOrReject(txns[:n])
 		}
 		if err != nil {
 			return err

@@ -52,9 +52,9 @@ func newHeldSet(c *catalog) *heldSet {
 	return &heldSet{catalog: c, groupOf: map[entryID]*heldGroup{}, groups: map[*heldGroup]bool{}}
 }
 
-// touches reports whether a transaction changes a key with a dead letter.
+// touches reports whether a transaction changes a key with a dead letter, or has a conflict. It is not written then.
 func (h *heldSet) touches(t *transaction) bool {
-	return len(h.groupOf) > 0 && slices.ContainsFunc(t.steps, func(s step) bool { return h.groupOf[s.id()] != nil })
+	return t.conflict != nil || len(h.groupOf) > 0 && slices.ContainsFunc(t.steps, func(s step) bool { return h.groupOf[s.id()] != nil })
 }
 
 // add puts a transaction behind the groups that have its keys, and behind others. It returns the group that results.

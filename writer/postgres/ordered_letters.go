@@ -113,9 +113,12 @@ func (o *orderedSession) eachHeldTransaction(fn func([]heldLetter)) error {
 }
 
 // park makes dead letters of a transaction. why is its refusal, or nil if it touches a key that has letters. It is then
-// retried together with those, because it may correct them.
+// retried together with those, because it may correct them. One that writes a shared table is rejected instead.
 func (o *orderedSession) park(t *transaction, why error) error {
-	o.settled++
+	if o.settled++; t.queue != "" {
+		o.reject(t, why)
+		return nil
+	}
 	var behind []*heldGroup
 	if cascade, ok := errors.AsType[*cascadeError](why); ok {
 		behind, why = cascade.groups, nil

@@ -84,7 +84,7 @@ func (l *layout) encode(s *step, inserts bool) (*rowValues, *fault) {
 		case why != nil:
 			return nil, why
 		case l.isKey(i):
-		case omitted && (c.catalog.Default || !inserts), !inserts && c.catalog.AlwaysIdentity, s.kind == stepUpdate && c.source == fromKey:
+		case omitted && (c.catalog.Default || !inserts), !inserts && (c.catalog.AlwaysIdentity || l.onlySQLWrites(c)), s.kind == stepUpdate && c.source == fromKey:
 			continue
 		}
 		values.mask[i], values.values[i] = 1, text

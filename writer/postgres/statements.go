@@ -23,6 +23,7 @@ type statements struct {
 	named, held, settled, contested                                                      string
 	elements                                                                             elementStatements
 	ordered                                                                              orderedStatements
+	shared                                                                               sharedStatements
 }
 
 // selectPosition reads what scanPosition takes. A replacement that is not at its end leaves
@@ -33,7 +34,7 @@ const selectPosition = `SELECT w.partition, w.history, w.epoch, w.seq, w.clock, 
 func newStatements(schema string, sink int16) statements {
 	fill := strings.NewReplacer("{schema}", schema, "{sink}", fmt.Sprintf("%d::smallint", sink)).Replace
 	return statements{
-		schema: schema, sink: fill("{sink}"), elements: newElementStatements(fill), ordered: newOrderedStatements(fill),
+		schema: schema, sink: fill("{sink}"), elements: newElementStatements(fill), ordered: newOrderedStatements(fill), shared: newSharedStatements(fill),
 		places: fill("SELECT DISTINCT name, relation FROM {schema}.space WHERE sink = {sink}"),
 		placeUnknown: fill(`SELECT to_regclass($1) IS NOT NULL AND NOT EXISTS (
 			SELECT FROM {schema}.mapped WHERE relation = to_regclass($1))`),

@@ -205,7 +205,11 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 	if err := w.checkKept(ctx, tx); err != nil {
 		return nil, err
 	}
-	for _, r := range ownRelations(w.cfg.Schema, w.cfg.Journal) {
+	relations := ownRelations(w.cfg.Schema, w.cfg.Journal)
+	if w.SharesRows() {
+		relations = append(relations, sharedRelations(w.cfg.Schema)...)
+	}
+	for _, r := range relations {
 		if err := r.ensure(ctx, tx, !w.cfg.CheckOnly); err != nil {
 			return nil, err
 		}
@@ -229,6 +233,9 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		l, err := m.layout(c.sink)
 		if err != nil {
 			return nil, err
+		}
+		if (m.Follow || m.Shared) && !w.adoptsSettings() && !w.cfg.ReadOnly {
+			return nil, &SchemaError{Table: m.Table, Problem: "follow and shared need the ordered sink of a reader", Hint: "add a reader for the table"}
 		}
 		if c.mapped[m.Space] = l; l.existing != nil {
 			l.existing.ofReader = w.cfg.Where != nil

@@ -30,6 +30,10 @@ type Reread struct {
 	// Letters says that the space has dead letters, of any key.
 	Letters bool
 	Rows    map[string]Row
+	// The rest is set only for a table with Follow. Outside has the keys of the Rows that its settings leave out.
+	Outside map[string]bool
+	// Records has the sink's records of these keys. Rows reflect them.
+	Records map[string]RowRecord
 }
 
 // OwnedTable is what the catalog says about a table with OwnerGrid. The grid stores it as JSON.

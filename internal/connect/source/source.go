@@ -63,7 +63,9 @@ type Owner string
 // The owners of a table.
 const (
 	OwnerDatabase Owner = "database" // loaded and then followed; the grid refuses writes
-	OwnerGrid     Owner = "grid"     // loaded once and then written behind; never followed
+	OwnerGrid     Owner = "grid"     // loaded once and then written behind
+	// OwnerShared is a setting only. Such a Table has OwnerGrid, Follow and Shared.
+	OwnerShared Owner = "shared"
 )
 
 // Table is the part of a table's settings that the grid acts on.
@@ -75,6 +77,10 @@ type Table struct {
 	OnMiss bool
 	// Lease is how long a row that was loaded on a miss stays in memory. 0 is forever.
 	Lease time.Duration
+	// Follow says of a table with OwnerGrid that its entries get what other writers do to their rows.
+	Follow bool
+	// Shared says that the sink rejects the transactions that conflict with those writers.
+	Shared bool
 }
 
 // Description is what Check has found out about a table.
@@ -198,7 +204,8 @@ type Source interface {
 	// Columns that an entry lacks are compared only in a Pair with Whole.
 	Compare(ctx context.Context, table int, pairs []Pair) (Differences, error)
 	// Follow calls fn for the transactions after from, in commit order, for the tables with
-	// OwnerDatabase, including those that load on a miss. It returns when ctx ends or something
+	// OwnerDatabase or Follow, including those that load on a miss. Of the latter it delivers only keys, which queries
+	// then see changed, and leaves out the rows that the reader's sink has written itself. It returns when ctx ends or something
 	// fails, with ErrPositionLost if it would have to skip changes. The event is valid only during
 	// the call. fn may block for long; the source keeps its connection alive meanwhile.
 	//
@@ -212,7 +219,7 @@ type Source interface {
 	// Lookup returns the current rows with the given keys, in any order, by one query. It leaves out
 	// keys without a row, including those that cannot be a key of the table. The rows are the caller's.
 	Lookup(ctx context.Context, table int, keys [][]byte) ([]Row, error)
-	// Log is called only if a table has OwnerDatabase.
+	// Log is called only if a table has OwnerDatabase or Follow.
 	Log(ctx context.Context) (Log, error)
 	// Remove drops what Snapshot has created, ending a Follow that still uses it. It succeeds if
 	// there is nothing to drop.

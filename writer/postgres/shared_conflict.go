@@ -1,0 +1,216 @@
+package postgres
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// Conflicts in shared tables are found by optimistic concurrency control on values: a change has the value that it
+// replaces, and that is compared with the row, which the batch has locked. This file is pure.
+
+// sharedRow is what a batch knows of one row at some point between its transactions.
+type sharedRow struct {
+	// values has the encoded value of each column of the layout, and is nil if there is no row. It is never modified.
+	values [][]byte
+	// computed has, as fields, the values that the sink's own statements have left in columns where the entry had others.
+	computed []byte
+	// rejected is the last change of the entry that rests on a rejected transaction, or 0. queue names the space whose
+	// function has got that transaction.
+	rejected space.Seq
+	queue    string
+	// doomed says that this batch has rejected a write of the row, so the entry cannot have got its row back yet.
+	doomed bool
+	// accepted is the last step of this batch that is written.
+	accepted *step
+}
+
+// sharedRows has the rows of shared tables that a batch writes, and those of other tables whose entries have a rejected write.
+type sharedRows map[rowID]sharedRow
+
+// judge decides which transactions are rejected, and returns the rows as they are afterwards. migrating returns the
+// columns of a step's table that a migration concerns.
+func (before sharedRows) judge(txns []*transaction, migrating func(*step) []space.Column) sharedRows {
+	rows, next := make(sharedRows, len(before)), sharedRows{}
+	maps.Copy(rows, before)
+	for _, t := range txns {
+		clear(next)
+		t.steps, t.queue, t.conflict = t.steps[:0], "", nil
+		for i := range t.all {
+			s := &t.all[i]
+			r, tracked := next[s.row()]
+			if !tracked {
+				r, tracked = rows[s.row()]
+			}
+			if !tracked || s.kind != stepDelete || r.values != nil { // otherwise it could delete a row that SQL is inserting
+				t.steps = append(t.steps, *s)
+			}
+			if t.queue = cmp.Or(t.queue, s.sharedSpace()); !tracked {
+				continue
+			}
+			if t.conflict == nil {
+				t.conflict = r.conflict(s, migrating(s))
+			}
+			next[s.row()] = r.after(s, migrating(s))
+		}
+		rows.conclude(t, next)
+	}
+	return rows
+}
+
+// conclude takes in the verdict on a transaction. next has its rows in case that it is written.
+func (rows sharedRows) conclude(t *transaction, next sharedRows) {
+	for i := range t.all {
+		t.queue = cmp.Or(t.queue, rows[t.all[i].row()].queue)
+	}
+	if t.conflict = cmp.Or(t.refused, t.conflict); t.conflict == nil {
+		maps.Copy(rows, next)
+		return
+	}
+	for i := range t.all {
+		if s := &t.all[i]; s.ofExistingTable() {
+			rows[s.row()] = sharedRow{values: rows[s.row()].values, rejected: s.change.Seq, queue: t.queue, doomed: true}
+		}
+	}
+}
+
+func (s *step) ofExistingTable() bool { return s.layout != nil && s.layout.existing != nil }
+
+// sharedSpace returns the name of the step's space if its table is shared, and otherwise "".
+func (s *step) sharedSpace() string {
+	if s.ofExistingTable() && s.layout.existing.mapping.Shared {
+		return s.layout.existing.mapping.Space
+	}
+	return ""
+}
+
+// keepsValue reports whether a step leaves all fields as they are, as the renewal of a lease does.
+func (s *step) keepsValue() bool {
+	return s.kind == stepUpdate && bytes.Equal(s.before, s.change.Value)
+}
+
+// follows reports whether a step was made on an entry that had a rejected write.
+func (r *sharedRow) follows(s *step) bool {
+	return r.doomed || r.rejected != 0 && s.change.Previous == r.rejected
+}
+
+// conflict returns why a step must not be written, or nil.
+func (r *sharedRow) conflict(s *step, migrating []space.Column) error {
+	var problem string
+	switch {
+	case s.kind == stepRefused, s.keepsValue():
+	case r.follows(s):
+		problem = "an earlier transaction that wrote it was rejected"
+	case s.kind == stepCreate && r.values != nil:
+		problem = "the entry was new, but the table has a row with its key"
+	case s.kind == stepCreate, r.values == nil && s.kind == stepDelete && s.layout.traits.cascades:
+	case r.values == nil:
+		problem = "it has been deleted from the table"
+	default:
+		problem = r.changedColumn(s, migrating)
+	}
+	if problem == "" {
+		return nil
+	}
+	return &fault{"", fmt.Sprintf("row %.64q of table %s: %s", s.change.Key, s.layout.table, problem)}
+}
+
+// changedColumn describes the first column that keeps an update or a delete from being written, or returns "".
+func (r *sharedRow) changedColumn(s *step, migrating []space.Column) string {
+	for i := range s.layout.columns {
+		c := &s.layout.columns[i]
+		if c.source != fromField || replaced(c, migrating) {
+			continue
+		}
+		seen := fieldOf(s.change.Before, c, migrating)
+		left, computed := msgp.Field(r.computed, c.name)
+		switch {
+		case s.layout.onlySQLWrites(c):
+			if now, given := msgp.Field(s.change.Value, c.name); given && !c.same(seen, now) && !c.same(now, r.values[i]) {
+				return "the transaction changes column " + c.name + ", which only SQL writes"
+			}
+		case c.same(seen, r.values[i]), computed && bytes.Equal(left, r.values[i]):
+		case seen == nil && !computed && c.catalog.Default: // the column has been added, and the entry has yet to get it
+		default:
+			return "another writer has changed column " + c.name
+		}
+	}
+	return ""
+}
+
+// replaced reports whether a migration has changed the values of a column. The sink refuses the steps that write it.
+func replaced(c *layoutColumn, migrating []space.Column) bool {
+	return slices.ContainsFunc(migrating, func(m space.Column) bool { return m.Field == c.name && m.Rules&space.ColumnHeld != 0 }) &&
+		!slices.ContainsFunc(migrating, func(m space.Column) bool { return m.NewName == c.name && m.Rules&space.ColumnForwarded != 0 })
+}
+
+// fieldOf returns the field of a column, under its former name if the value is from before a rename.
+func fieldOf(value []byte, c *layoutColumn, migrating []space.Column) []byte {
+	field, found := msgp.Field(value, c.name)
+	if at := slices.IndexFunc(migrating, func(m space.Column) bool { return m.NewName == c.name }); !found && at >= 0 {
+		field, _ = msgp.Field(value, migrating[at].Field)
+	}
+	return field
+}
+
+// after returns the row that a step leaves, as far as its entry tells.
+func (r *sharedRow) after(s *step, migrating []space.Column) sharedRow {
+	next := *r
+	switch {
+	case s.keepsValue() && r.follows(s):
+		next.rejected = s.change.Seq
+		return next
+	case s.keepsValue(), s.kind == stepRefused:
+		return next
+	case s.kind == stepDelete:
+		return sharedRow{accepted: s}
+	}
+	next = sharedRow{values: make([][]byte, len(s.layout.columns)), computed: r.computed, accepted: s}
+	for i := range next.values {
+		c := &s.layout.columns[i]
+		seen := fieldOf(s.change.Before, c, migrating)
+		if next.values[i] = fieldOf(s.change.Value, c, migrating); r.values != nil && bytes.Equal(seen, next.values[i]) {
+			next.values[i] = r.values[i]
+		}
+	}
+	return next
+}
+
+// computedBy returns, as fields, the values of a row that differ from the entry which a step has written, or nil.
+func computedBy(s *step, values [][]byte) (computed []byte, err error) {
+	for i, value := range values {
+		c := &s.layout.columns[i]
+		if field, _ := msgp.Field(s.change.Value, c.name); c.source != fromField || s.layout.onlySQLWrites(c) || c.same(field, value) {
+			continue
+		}
+		if computed == nil {
+			computed = msgp.AppendMapHeader(nil, 0)
+		}
+		if computed, err = msgp.SetField(nil, computed, c.name, value); err != nil {
+			return nil, err
+		}
+	}
+	return computed, nil
+}
+
+func (l *layout) onlySQLWrites(c *layoutColumn) bool {
+	return slices.Contains(l.existing.mapping.SQLColumns, c.name)
+}
+
+// same reports whether two encoded values are equal for the column. An absent one is NULL.
+func (c *layoutColumn) same(a, b []byte) bool {
+	if aNull, bNull := a == nil || msgp.KindOf(a) == msgp.Nil, b == nil || msgp.KindOf(b) == msgp.Nil; aNull || bNull {
+		return aNull == bNull
+	}
+	if msgp.Compare(a, b) == 0 {
+		return true
+	}
+	x, badA := c.catalog.Type.AppendText(nil, a)
+	y, badB := c.catalog.Type.AppendText(nil, b)
+	return badA == nil && badB == nil && bytes.Equal(x, y)
+}
