@@ -123,13 +123,15 @@ func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.r
 
 // WaitReader blocks until a reader has loaded its tables, and has applied everything that the database
 // had committed before the call, including changes of columns. In the tables that the grid owns, that is what the
-// database has computed for the rows that the sink had written; call FlushSink first to cover all writes. Entries that cannot
+// database has computed for the rows that the sink had written; call FlushSink first to cover all writes. If they are followed,
+// it is also what other writers have changed, and the transactions that were rejected have become jobs. Entries that cannot
 // become equal to their rows do not hold it up: ReaderStatus.Differences lists them afterwards.
 //
 // It also waits while the reader is failing. If ctx ends first, the error says what the reader is doing. It returns
 // ErrNotFound if there is no such reader.
 func (g *Grid) WaitReader(ctx context.Context, name string) error {
 	var target, term, round uint64
+	reached := false // the target
 	last := ReaderStatus{State: overview.ReaderStarting}
 	for {
 		all, err := g.readerStatuses(ctx, name)
@@ -149,7 +151,10 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 				target, term = last.Head, last.Term // a new load may be of another server
 			}
 			followed := last.State == overview.ReaderFollowing && target != 0 && last.Position >= target
-			if (last.State == overview.ReaderLoaded || followed) && last.RoundsDone >= round {
+			if followed && !reached && slices.ContainsFunc(last.Tables, func(t overview.ReaderTable) bool { return t.Follow }) {
+				round = last.RoundsAsked + 1 // the log has only named the rows, and the next round reads them
+			}
+			if reached = followed; (last.State == overview.ReaderLoaded || followed) && last.RoundsDone >= round {
 				return nil
 			}
 		}

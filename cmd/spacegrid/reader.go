@@ -29,7 +29,9 @@ func (a *app) readerCommand() *cobra.Command {
 
   database   the reader follows the table's changes, and the space refuses writes
   grid       the table is loaded once, and writes to the space are written behind
+  shared     both write; at a conflict the database wins, and the application is told
 
+With follow: true, a table that the grid owns also gets what others do to its rows.
 With load: on-miss, a row is loaded when its key is first used.`,
 		Example: `  spacegrid reader plan --from env:SHOP_DSN customers orders >shop.yaml
   spacegrid reader add shop --config @shop.yaml --wait
@@ -49,11 +51,12 @@ func (a *app) readerPlanCommand() *cobra.Command {
 		Short: "Print a reader's settings for tables of PostgreSQL",
 		Long: `Plan reads the database's catalog, and prints settings with the keys and indexes of the
 tables. Comments name the grants that the reader needs, and the triggers and cascades that
-change rows of the grid. It changes nothing, and needs no grid.`,
+change rows of the grid. It sets follow for the grid's tables if the server and the role
+allow that. It changes nothing, and needs no grid.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, tables []string) error {
-			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid {
-				return cli.Usagef("the owner is database or grid, not %q", owner)
+			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid && o != source.OwnerShared {
+				return cli.Usagef("the owner is database, grid or shared, not %q", owner)
 			}
 			if !strings.HasPrefix(from, "env:") && !strings.HasPrefix(from, "file:") {
 				return cli.Usagef("--from says where the connection string is: env:NAME or file:path")
@@ -68,7 +71,7 @@ change rows of the grid. It changes nothing, and needs no grid.`,
 		},
 	}
 	c.Flags().StringVar(&from, "from", "", "where this command and the members find the connection string: env:NAME or file:path")
-	c.Flags().StringVar(&owner, "owner", string(source.OwnerDatabase), "which side may change the rows: database or grid")
+	c.Flags().StringVar(&owner, "owner", string(source.OwnerDatabase), "which side may change the rows: database, grid or shared")
 	return c
 }
 
@@ -152,8 +155,8 @@ call. It shows the progress of a load, and why a reader is waiting. It has no ti
 unless --timeout is given.
 
 For tables that the grid owns, run pump flush first. The entries then have the defaults, the
-generated columns and what triggers have set. The exit status is 5 if entries are known to
-differ from their rows.`,
+generated columns and what triggers have set, and rejected transactions have become jobs.
+The exit status is 5 if entries are known to differ from their rows.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error { return a.waitUntilEqual(c, args[0]) },
 	}

@@ -18,7 +18,7 @@ func (a *app) readerAlterCommand() *cobra.Command {
 		Long: `Alter replaces the settings of a reader. Tables are matched by their spaces. A new table is
 loaded. One that is left out keeps its entries, in an ordinary space. One with other columns
 or another where is read again in the background, and its entries stay readable meanwhile.
-The owner, key and load of a space cannot be altered.
+The key and load of a space cannot be altered, and its owner only from grid to shared.
 
 If anything is wrong, alter lists all problems and changes nothing. It refuses to leave out a
 table that the grid owns while the table lacks writes.

@@ -28,6 +28,8 @@ grid, nothing is written, and you choose:
   --keep database   the spaces are emptied, and loaded from the tables
   --keep grid       the tables get the entries, and rows without an entry are deleted
 
+The same choice is due when the database of a shared table has lost writes, as in a failover.
+
 --keep database loses what clients have written to those spaces since the restore. At a site
 that was promoted they go on by themselves, so there it also takes --force: instead, recover
 the tail and keep the grid. It has no time limit unless --timeout is given.`,

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -134,6 +135,12 @@ func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 	}
 	if s.DeadLetters > 0 {
 		lines = append(lines, fmt.Sprintf("rows that cannot be entries are left out (%d); list them with: spacegrid %s", s.DeadLetters, overview.DeadLettersCommand))
+	}
+	for _, t := range s.Tables {
+		if t.Rejected > 0 {
+			lines = append(lines, fmt.Sprintf("rejected transactions of table %s wait for a function (%d); list them with: spacegrid query %s --allow-scan",
+				t.Table, t.Rejected, rejected.Queue(t.Space).Name))
+		}
 	}
 	return slices.Concat(lines, s.Differences, s.Warnings)
 }

@@ -84,7 +84,8 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		d.Limits, err = c.limitsOf(t.codec.Table)
 		p.add(err)
 		p.add(t.checkIndexes())
-		d.Notes, err = db.notesOn(ctx, t)
+		p.add(t.checkSQLColumns())
+		d.Notes, err = db.unseenEffects(ctx, t)
 		p.add(err)
 		// checkPrerequisites has reported a missing right, with its GRANT.
 		if d.Rows, d.Bytes, err = db.estimate(ctx, t); sqlState(err) != insufficientPrivilege || len(p) == 0 {
@@ -93,7 +94,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		resolved.Tables, descriptions = append(resolved.Tables, c), append(descriptions, d)
 	}
 	if db.previous != nil {
-		p.add(resolved.checkAlteration(db.previous))
+		p.add(resolved.checkAlteration(db.previous.sharedAs(&resolved)))
 	}
 	if len(p) > 0 {
 		return "", nil, p.err()
@@ -131,6 +132,7 @@ func (db *database) checkPrerequisites(ctx context.Context, s *server, tables []
 	if db.config.follows() {
 		p.add(db.checkReplication(ctx, s))
 		p.add(db.checkNotSynchronous(ctx))
+		p.add(db.checkMessages(ctx, s))
 		if db.config.Publication != "" {
 			p.add(db.checkPublication(ctx, tables))
 			p.add(db.checkGeneratedPublished(ctx))
@@ -222,7 +224,7 @@ func (db *database) checkRights(ctx context.Context, s *server, t *table) error 
 	if r.rowSecurity {
 		p.addf("row-level security hides rows of %s from role %s; run: ALTER ROLE %[2]s BYPASSRLS", t, s.role)
 	}
-	if t.followed() && db.config.Publication == "" && !r.owns {
+	if t.streamed() && db.config.Publication == "" && !r.owns {
 		p.addf("role %s does not own %s, so it cannot publish it; have the owner create a publication and set publication to its name, as `spacegrid reader plan` shows", s.role, t)
 	}
 	return p.err()

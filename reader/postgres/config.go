@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
 
 const (
@@ -40,13 +41,16 @@ type tableConfig struct {
 	Table   string         `yaml:"table"`
 	Space   string         `yaml:"space"`
 	Owner   source.Owner   `yaml:"owner"`
+	Follow  bool           `yaml:"follow,omitempty"`
 	Enforce bool           `yaml:"enforce,omitempty"`
 	Load    string         `yaml:"load,omitempty"`
 	Lease   time.Duration  `yaml:"lease,omitempty"`
 	Where   string         `yaml:"where,omitempty"`
 	Key     []string       `yaml:"key,flow"`
 	Columns []columnConfig `yaml:"columns,omitempty"`
-	Indexes []indexConfig  `yaml:"indexes"` // nil takes the table's; an empty list is none
+	// SQLColumns names the columns of a shared table that only SQL updates.
+	SQLColumns []string      `yaml:"sql_columns,flow,omitempty"`
+	Indexes    []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
 
 	quoted string // Table, for a statement
 }
@@ -101,6 +105,11 @@ func parseConfig(text string) (*config, error) {
 			p.addf("table %s: space %s is used twice; give each table its own", t.Table, t.Space)
 		}
 	}
+	for i := range c.Tables {
+		// A rejected transaction is undone in all its tables, which takes following.
+		t := &c.Tables[i]
+		t.Follow = t.Follow || !t.followed() && c.shares()
+	}
 	return c, p.err()
 }
 
@@ -120,8 +129,17 @@ func identifier(name string) string {
 }
 
 func (t *tableConfig) validate(p *problems) {
-	if t.Owner != source.OwnerDatabase && t.Owner != source.OwnerGrid {
-		p.addf("table %s: owner is database or grid, not %q", t.Table, t.Owner)
+	if t.Owner != source.OwnerDatabase && t.Owner != source.OwnerGrid && !t.shared() {
+		p.addf("table %s: owner is database, grid or shared, not %q", t.Table, t.Owner)
+	}
+	if t.Follow && t.followed() {
+		p.addf("table %s: follow needs owner: grid, because a table that the database owns is always followed", t.Table)
+	}
+	if len(t.SQLColumns) > 0 && !t.shared() {
+		p.addf("table %s: sql_columns needs owner: shared", t.Table)
+	}
+	if queue := rejected.Queue(t.Space); t.shared() && len(queue.Name+"-dead") > space.MaxNameBytes {
+		p.addf("table %s: the name of its space is too long for the queue %s; set space to a shorter one", t.Table, queue.Name)
 	}
 	if t.Enforce && t.followed() {
 		p.addf("table %s: enforce needs owner: grid, because other spaces take no writes", t.Table)
@@ -138,7 +156,13 @@ func (t *tableConfig) validate(p *problems) {
 	}
 }
 
+// followed reports whether the entries come from the replication stream, because the database owns the table.
 func (t *tableConfig) followed() bool { return t.Owner == source.OwnerDatabase }
+
+// streamed reports whether the table is in the replication stream, whoever owns it.
+func (t *tableConfig) streamed() bool { return t.followed() || t.Follow }
+
+func (t *tableConfig) shared() bool { return t.Owner == source.OwnerShared }
 
 func (t *tableConfig) spaceIndexes() []space.Index {
 	var indexes []space.Index
@@ -150,7 +174,16 @@ func (t *tableConfig) spaceIndexes() []space.Index {
 
 // follows reports whether the reader needs logical replication.
 func (c *config) follows() bool {
-	return slices.ContainsFunc(c.Tables, func(t tableConfig) bool { return t.followed() })
+	return slices.ContainsFunc(c.Tables, func(t tableConfig) bool { return t.streamed() })
+}
+
+// followsWritten reports whether the reader follows a table that its sink writes.
+func (c *config) followsWritten() bool {
+	return slices.ContainsFunc(c.Tables, func(t tableConfig) bool { return t.Follow })
+}
+
+func (c *config) shares() bool {
+	return slices.ContainsFunc(c.Tables, func(t tableConfig) bool { return t.shared() })
 }
 
 // format returns the settings as YAML, with one line for each column and index.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -22,6 +23,8 @@ type decoder struct {
 
 	begin     *pglogrepl.BeginMessage // of the open transaction, or nil
 	committed source.Position         // of the last Commit event
+	// written has the rows that a sink has announced in the open transaction.
+	written map[pgtable.RowDigest]bool
 
 	queue       []queuedEvent
 	queuedBytes int
@@ -58,7 +61,9 @@ func (d *decoder) commit(end pglogrepl.LSN) {
 func (d *decoder) message(m pglogrepl.Message) error {
 	switch m := m.(type) {
 	case *pglogrepl.BeginMessage:
-		d.begin = m
+		d.begin, d.written = m, nil
+	case *pglogrepl.LogicalDecodingMessage:
+		d.announcement(m)
 	case *pglogrepl.CommitMessage:
 		d.commit(m.TransactionEndLSN)
 	case *pglogrepl.RelationMessage:
@@ -77,6 +82,20 @@ func (d *decoder) message(m pglogrepl.Message) error {
 		}
 	}
 	return nil
+}
+
+// announcement takes in the rows that a sink is about to write.
+func (d *decoder) announcement(m *pglogrepl.LogicalDecodingMessage) {
+	const size = len(pgtable.RowDigest{})
+	if !m.Transactional || m.Prefix != pgtable.WrittenPrefix {
+		return
+	}
+	if d.written == nil {
+		d.written = map[pgtable.RowDigest]bool{}
+	}
+	for rest := m.Content; len(rest) >= size; rest = rest[size:] {
+		d.written[pgtable.RowDigest(rest)] = true
+	}
 }
 
 // relation takes in a table's columns as they were at this point of the log. If a column was missing
@@ -116,6 +135,10 @@ func (d *decoder) change(id uint32, before, after *pglogrepl.TupleData) {
 		return
 	}
 	t := d.tables[r.index]
+	if t.Follow {
+		d.nameKeys(r, before, after)
+		return
+	}
 	var oldKey []byte
 	if before != nil {
 		columns, _ := r.columns(before, nil)
@@ -136,6 +159,21 @@ func (d *decoder) change(id uint32, before, after *pglogrepl.TupleData) {
 	}
 	if after != nil {
 		d.enqueue(r, source.Put, row, incomplete)
+	}
+}
+
+// nameKeys queues the keys of a change in a table that the grid writes. The grid reads the rows that its sink has written
+// again anyway, and must not take them for those of another writer.
+func (d *decoder) nameKeys(r *relation, before, after *pglogrepl.TupleData) {
+	t := d.tables[r.index]
+	for _, tuple := range []*pglogrepl.TupleData{before, after} {
+		if tuple == nil {
+			continue
+		}
+		columns, _ := r.columns(tuple, before)
+		if key, err := t.codec.AppendKey(nil, columns); err == nil && !d.written[pgtable.DigestOf(t.codec.Table.OID, key)] {
+			d.enqueue(r, source.Put, source.Row{Key: key}, false)
+		}
 	}
 }
 
@@ -162,7 +200,8 @@ func (d *decoder) enqueue(r *relation, op source.Op, row source.Row, incomplete 
 	// The commit record starts at FinalLSN, which can be where the previous one ends.
 	d.queue = append(d.queue, queuedEvent{source.Event{Op: op, Table: r.index, Row: row, At: source.Position(d.begin.FinalLSN) + 1}, incomplete})
 	d.queuedBytes += len(row.Key) + len(row.Value)
-	if queried := incomplete || d.paged[r.index] || d.tables[r.index].Load == loadOnMiss; queried && !slices.Contains(d.awaited, d.begin.Xid) {
+	t := d.tables[r.index]
+	if queried := incomplete || d.paged[r.index] || t.Load == loadOnMiss || t.Follow; queried && !slices.Contains(d.awaited, d.begin.Xid) {
 		d.awaited = append(d.awaited, d.begin.Xid)
 	}
 }

@@ -104,7 +104,7 @@ func (db *database) prepareToFollow(ctx context.Context) ([]*table, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	tables, err := db.describeTables(ctx, db.pool, describeCurrent, (*tableConfig).followed)
+	tables, err := db.describeTables(ctx, db.pool, describeCurrent, (*tableConfig).streamed)
 	if err != nil {
 		return nil, err
 	}
@@ -133,6 +133,9 @@ func (f *follower) start(ctx context.Context, from source.Position) error {
 		return err
 	}
 	options := []string{"proto_version '1'", "publication_names '" + strings.ReplaceAll(quote(f.db.publication()), "'", "''") + "'"}
+	if f.db.config.followsWritten() {
+		options = append(options, "messages 'true'")
+	}
 	if err := pglogrepl.StartReplication(ctx, f.stream, f.db.slot, pglogrepl.LSN(from), pglogrepl.StartReplicationOptions{PluginArgs: options}); err != nil {
 		return fmt.Errorf("start replication from slot %s: %w", f.db.slot, err)
 	}

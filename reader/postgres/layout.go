@@ -55,7 +55,7 @@ type tableLayout struct {
 func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables []*table) ([]tableLayout, error) {
 	layouts := make([]tableLayout, len(tables))
 	for i, t := range tables {
-		if t == nil || !t.followed() {
+		if t == nil || !t.streamed() {
 			continue
 		}
 		var columns []string
@@ -77,6 +77,9 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 
 // layoutOfSettings returns the part of a layout that needs no query. c holds the settings as they are stored.
 func (t *table) layoutOfSettings(c *tableConfig) tableLayout {
+	if t.Follow { // the grid has its own record of such a table's columns
+		return tableLayout{}
+	}
 	settings, types := append([]string{c.Space, c.Where}, c.Key...), []string{}
 	var listed []int
 	for _, column := range c.Columns {
@@ -98,6 +101,9 @@ func fingerprint(texts []string) string {
 // layout. New files alone are harmless for a plain table: VACUUM FULL keeps the rows, and TRUNCATE
 // is in the stream. The truncation of a single partition is not.
 func (l *tableLayout) continues(earlier *tableLayout, t *table) bool {
+	if t.Follow {
+		return l.OID == earlier.OID && l.Publication == earlier.Publication && (l.Files == earlier.Files || t.codec.Table.Kind != 'p')
+	}
 	same := l.OID == earlier.OID && l.Publication == earlier.Publication && l.Numbers == earlier.Numbers &&
 		l.Settings == earlier.Settings && l.Types == earlier.Types && (l.Labels == earlier.Labels || earlier.Labels == "")
 	return same && (l.Files == earlier.Files || l.Columns == earlier.Columns && t.codec.Table.Kind != 'p')

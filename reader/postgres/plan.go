@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -16,11 +18,12 @@ const plannedPublication = "spacegrid"
 // Plan returns a reader's settings for tables of the database at dsn, as YAML with keys and indexes.
 // Its comments give triggers, cascades, the rights that the reader needs, and what is still missing. from is
 // where members will find the connection string: env:NAME or file:path. Plan reads only the catalog.
+// It sets follow for the tables of the grid if the server and the role allow that as they are.
 // It fails for tables that do not exist or have no key, and names all of them.
 func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
 	draft := config{DSN: from}
 	for _, name := range names {
-		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: owner == source.OwnerGrid})
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: owner != source.OwnerDatabase})
 	}
 	text, err := draft.format()
 	if err != nil {
@@ -72,9 +75,6 @@ func (db *database) plan(ctx context.Context) (string, error) {
 			continue
 		}
 		missing.add(err)
-		effects, err := db.notesOn(ctx, t)
-		notes = append(notes, effects...)
-		fatal.add(err)
 		rights, err := db.rightsOn(ctx, t)
 		fatal.add(err)
 		*c, tables, canPublish = t.resolved(), append(tables, t), canPublish && rights.owns
@@ -85,8 +85,15 @@ func (db *database) plan(ctx context.Context) (string, error) {
 	if db.config.follows() && !canPublish {
 		db.config.Publication = plannedPublication
 	}
+	notes = append(notes, db.planFollowing(ctx, s, tables, canPublish)...)
+	for _, t := range tables {
+		effects, err := db.unseenEffects(ctx, t)
+		if notes = append(notes, effects...); err != nil {
+			return "", err
+		}
+	}
 	notes = append(append(notes, "The reader needs:"), db.grants(s, tables)...)
-	notes = append(notes, db.ownedNotes(ctx, tables)...)
+	notes = append(notes, db.writerNotes(ctx, tables)...)
 	if missing.add(db.checkPrerequisites(ctx, s, tables)); len(missing) > 0 {
 		notes = append(notes, "Still missing:")
 		for line := range strings.Lines(missing.err().Error()) {
@@ -104,14 +111,59 @@ func (db *database) grants(s *server, tables []*table) []string {
 		names = append(names, t.codec.Table.SQL())
 	}
 	on := fmt.Sprintf(" ON %s TO %s;", strings.Join(names, ", "), s.role)
+	rights := []string{"  GRANT SELECT" + on}
+	if !tables[0].followed() {
+		rights = []string{"  GRANT SELECT, INSERT, UPDATE, DELETE" + on, "  CREATE SCHEMA IF NOT EXISTS spacegrid AUTHORIZATION " + s.role + ";"}
+	}
 	if !db.config.follows() {
-		return []string{"  GRANT SELECT, INSERT, UPDATE, DELETE" + on, "  CREATE SCHEMA IF NOT EXISTS spacegrid AUTHORIZATION " + s.role + ";"}
+		return rights
 	}
 	publish := fmt.Sprintf("  GRANT CREATE ON DATABASE %s TO %s; -- and to own the tables, for its publication", s.database, s.role)
 	if db.config.Publication != "" {
 		publish = "  " + s.createPublication(db.config.Publication, tables) + ";"
 	}
-	return []string{"  ALTER ROLE " + s.role + " REPLICATION;", "  GRANT SELECT" + on, publish}
+	return slices.Concat([]string{"  ALTER ROLE " + s.role + " REPLICATION;"}, rights, []string{publish})
+}
+
+// planFollowing sets follow for the tables of the grid that can be followed, and returns notes on that.
+func (db *database) planFollowing(ctx context.Context, s *server, tables []*table, canPublish bool) (notes []string) {
+	switch {
+	case db.config.shares():
+		return []string{
+			"A transaction that conflicts with SQL is rejected, and so are later ones that wrote one of its rows. So keep counters out of these tables.",
+			"List the columns that only SQL updates, such as a price, in sql_columns. Their changes conflict with nothing.",
+		}
+	case db.config.follows():
+		return nil
+	}
+	db.config.Tables[0].Follow = true
+	problem := cmp.Or(db.checkReplication(ctx, s), db.checkNotSynchronous(ctx), db.checkMessages(ctx, s))
+	if db.config.Tables[0].Follow = false; problem == nil && !canPublish {
+		problem = fmt.Errorf("role %s cannot publish the tables", s.role)
+	}
+	for _, t := range tables {
+		why := problem
+		if why == nil {
+			why = t.checkReplicable(ctx, db.pool)
+		}
+		if t.Follow = why == nil; why != nil {
+			first, _, _ := strings.Cut(why.Error(), "\n")
+			notes = append(notes, "Without follow: true, entries do not get what other writers do to their rows. It is not set, because "+first)
+		}
+	}
+	if db.config.follows() {
+		notes = append(notes, "With follow: true, entries get what other writers do to their rows. That takes a replication slot.")
+	}
+	return slices.Compact(notes)
+}
+
+// writerNotes returns the notes on tables that the grid writes, whether or not they are followed.
+func (db *database) writerNotes(ctx context.Context, tables []*table) []string {
+	if tables[0].followed() {
+		return nil
+	}
+	unfollowed := &database{config: new(config), pool: db.pool}
+	return unfollowed.ownedNotes(ctx, tables)
 }
 
 // comment returns lines as a YAML comment. A line break in a name from the catalog cannot end it.

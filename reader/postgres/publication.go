@@ -68,7 +68,7 @@ type hazard struct {
 func (s *server) createPublication(name string, tables []*table) string {
 	var names []string
 	for _, t := range tables {
-		if t != nil && t.followed() {
+		if t != nil && t.streamed() {
 			names = append(names, t.codec.Table.SQL())
 		}
 	}
@@ -86,7 +86,7 @@ func (db *database) checkPublication(ctx context.Context, tables []*table) error
 	}
 	var missing []string
 	for _, t := range tables {
-		if t == nil || !t.followed() {
+		if t == nil || !t.streamed() {
 			continue
 		}
 		published, err := db.published(ctx, t)

@@ -42,6 +42,9 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 	if err != nil || len(keys) == 0 {
 		return found, err
 	}
+	if found.Records, err = db.readRecords(ctx, id, keys); err != nil {
+		return nil, err
+	}
 	err = db.withTable(ctx, index, func(t *table) error {
 		whole, settings := *t, *t.tableConfig
 		whole.tableConfig, settings.Where = &settings, ""
@@ -49,6 +52,9 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 		found.Rows = make(map[string]source.Row, len(rows))
 		for _, row := range rows {
 			found.Rows[string(row.Key)] = row
+		}
+		if err == nil && t.Follow && t.Where != "" {
+			found.Outside, err = db.readOutside(ctx, t, keys)
 		}
 		return err
 	})
@@ -63,6 +69,18 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 		return after.Watermarks[p].History != before.History || after.Watermarks[p].Seq < before.Seq
 	})
 	return found, nil
+}
+
+// readOutside returns those of some keys that have a row which where leaves out.
+func (db *database) readOutside(ctx context.Context, t *table, keys [][]byte) (map[string]bool, error) {
+	rest, settings := *t, *t.tableConfig
+	rest.tableConfig, settings.Where = &settings, "("+t.Where+"\n) IS NOT TRUE"
+	rows, err := db.readRows(ctx, &rest, keys)
+	outside := make(map[string]bool, len(rows))
+	for _, row := range rows {
+		outside[string(row.Key)] = true
+	}
+	return outside, err
 }
 
 func (db *database) readStanding(ctx context.Context, sink string, index int, id space.ID, keys [][]byte) (*source.Reread, error) {

@@ -101,8 +101,19 @@ func (db *database) releaseSlot(ctx context.Context) error {
 	}
 }
 
-// Remove implements source.Source. A publication that the settings name stays.
+// Remove implements source.Source. It fails while rejected transactions have yet to become jobs.
 func (db *database) Remove(ctx context.Context) error {
+	switch waiting, err := db.Rejections(ctx); {
+	case err != nil:
+		return err
+	case len(waiting) > 0:
+		return fmt.Errorf("rejected transactions of space %s have yet to be put into their queue", waiting[0].Space)
+	}
+	return db.dropSlot(ctx)
+}
+
+// dropSlot drops the slot and the publication, unless the settings name that.
+func (db *database) dropSlot(ctx context.Context) error {
 	if err := db.releaseSlot(ctx); err != nil {
 		return err
 	}

@@ -70,7 +70,7 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 	if err != nil {
 		return fmt.Errorf("identify the server: %w", err)
 	}
-	if err := db.Remove(ctx); err != nil {
+	if err := db.dropSlot(ctx); err != nil {
 		return err
 	}
 	if db.config.Publication == "" {
@@ -93,6 +93,9 @@ func (s *snapshot) beginAtNewSlot(ctx context.Context, db *database) error {
 	layouts, err := db.readLayouts(ctx, s.conn, s.tables)
 	if err != nil {
 		return err
+	}
+	for i, t := range s.tables {
+		layouts[i].Stale = t.Follow // its entries may be older than the slot
 	}
 	s.position = source.Position(start)
 	s.state, err = json.Marshal(loadState{System: system.SystemID, Timeline: system.Timeline, Tables: layouts})

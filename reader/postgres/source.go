@@ -70,7 +70,10 @@ func listTables(text string) ([]source.Table, error) {
 	}
 	tables := make([]source.Table, len(c.Tables))
 	for i, t := range c.Tables {
-		tables[i] = source.Table{Name: t.Table, Space: t.Space, Owner: t.Owner, OnMiss: t.Load == loadOnMiss, Lease: t.Lease}
+		tables[i] = source.Table{Name: t.Table, Space: t.Space, Owner: t.Owner, OnMiss: t.Load == loadOnMiss, Lease: t.Lease, Follow: t.Follow}
+		if t.shared() {
+			tables[i].Owner, tables[i].Shared = source.OwnerGrid, true
+		}
 	}
 	return tables, nil
 }
@@ -80,6 +83,7 @@ type database struct {
 	config *config
 	// previous is nil unless config is checked as an alteration.
 	previous *config
+	name     string // of the reader, and of its sink
 	slot     string // also the name of the publication, unless the settings give one
 	pool     *pgxpool.Pool
 	logger   *slog.Logger
@@ -108,7 +112,7 @@ func open(dsn string, c *config, s source.Settings) (*database, error) {
 		return nil, err
 	}
 	return &database{
-		config: c, slot: slotName(s.Cluster, cmp.Or(cc.Database, cc.User), s.Name), pool: pool, interval: statusInterval,
+		config: c, name: s.Name, slot: slotName(s.Cluster, cmp.Or(cc.Database, cc.User), s.Name), pool: pool, interval: statusInterval,
 		logger: cmp.Or(s.Logger, slog.New(slog.DiscardHandler)), described: make([]atomic.Pointer[table], len(c.Tables)),
 	}, nil
 }

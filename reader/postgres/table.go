@@ -81,7 +81,7 @@ func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, 
 	switch key := t.keyColumns(); {
 	case !described.Unique(key):
 		p.addf("%s has no unique index on its key (%s), so rows could overwrite each other; create one", described, strings.Join(key, ", "))
-	case c.followed():
+	case c.streamed():
 		p.add(t.checkReplicable(ctx, q))
 	}
 	return t, p.err()

@@ -17,6 +17,10 @@ type sinkMapping struct {
 	Existing bool         `yaml:"existing"`
 	Key      []string     `yaml:"key,flow,omitempty"`
 	Columns  []sinkColumn `yaml:"columns,flow,omitempty"`
+
+	Follow     bool     `yaml:"follow,omitempty"`
+	Shared     bool     `yaml:"shared,omitempty"`
+	SQLColumns []string `yaml:"sql_columns,flow,omitempty"`
 }
 
 type sinkColumn struct {
@@ -34,7 +38,7 @@ func writeBack(text string) (kind, settings string, err error) {
 		if t.followed() {
 			continue
 		}
-		m := sinkMapping{Space: t.Space, Table: t.Table, Existing: true, Key: t.Key}
+		m := sinkMapping{Space: t.Space, Table: t.Table, Existing: true, Key: t.Key, Follow: t.Follow, Shared: t.shared(), SQLColumns: t.SQLColumns}
 		for _, column := range t.Columns {
 			m.Columns = append(m.Columns, sinkColumn{column.Name})
 		}

@@ -54,7 +54,7 @@ func (e *missedError) Unwrap() []error { return []error{datapump.ErrMissed, e.ca
 // fence fences a sink. If that keeps rows and stands before the origin of the history, it is moved there if it has missed
 // nothing. Otherwise the error of a required one is a *missedError.
 func (s *sinks) fence(ctx context.Context, id space.SinkID, sink datapump.Sink, f datapump.Fence) (datapump.Standing, error) {
-	standing, err := sink.Fence(ctx, f)
+	standing, err := s.fenceShared(ctx, id, sink, f)
 	foreign, ok := errors.AsType[*datapump.ForeignError](err)
 	if !ok || foreign.Stored.History.IsZero() || foreign.Stored.History != f.Origin.History || foreign.Stored.Seq >= f.Origin.Seq {
 		return standing, err

@@ -58,6 +58,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		return nil, invalid(err)
 	}
 	defer m.close(db)
+	if level := m.router.State().Level; level < space.LevelSharedTables && slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Follow }) {
+		return nil, invalid(fmt.Errorf("follow and owner: shared need level %d, and the grid is at %d (spacegrid upgrade finish)", space.LevelSharedTables, level))
+	}
 	config, described, err := db.Check(ctx)
 	if err == nil {
 		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described))

@@ -125,6 +125,9 @@ type follower struct {
 
 // follow applies the database's changes until something fails.
 func (r *run) follow(ctx context.Context, db *database, w *writer) error {
+	if err := r.restartStream(ctx, db, w); err != nil {
+		return err
+	}
 	migration, err := r.beginMigration(ctx, db, w)
 	if err != nil {
 		return err
@@ -192,6 +195,9 @@ func (f *follower) withWriter(ctx context.Context, fn func(*writer) error) error
 
 // apply sends events, with one command for each partition.
 func (f *follower) apply(ctx context.Context, events []source.Event) error {
+	if err := f.readChanged(ctx, events); err != nil {
+		return err
+	}
 	w, b, through, rows := f.w, f.w.newBatch(), f.applied, uint64(0)
 	for i := range events {
 		e := &events[i]
@@ -201,6 +207,7 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 		case e.Op == source.Commit:
 			through = max(through, e.At)
 			continue
+		case w.tables[e.Table].Follow:
 		case e.Op == source.Truncate:
 			err = f.truncate(ctx, b, through, e)
 		case e.At <= w.positions[p].at:

@@ -157,6 +157,11 @@ func (m *Manager) host(ctx context.Context, reader cluster.Reader, pause pause, 
 		delete(m.runs, reader.Number)
 	}()
 	defer m.Node.Connectors().Handle(connectorPrefix+reader.Name, r.answer)()
+	if pause.reload {
+		if err := r.detachSink(ctx); err != nil {
+			return err
+		}
+	}
 	return r.loop(ctx)
 }
 
@@ -221,9 +226,13 @@ func (m *Manager) close(db *database) {
 	}
 }
 
-// followed reports whether the database owns any of the tables.
+// followed reports whether the reader needs the database's log.
 func (db *database) followed() bool {
-	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerDatabase })
+	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerDatabase || t.Follow })
+}
+
+func (db *database) shares() bool {
+	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Shared })
 }
 
 // FindRows looks up keys of a reader's space, and returns the rows with the lease that they get.
@@ -364,6 +373,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 		s := overview.Reader{Name: reader.Name}
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
+			r.owned.describe(&s)
 			if r.reader.Config != reader.Config || r.pause != pauseOf(m.router.State(), &reader) {
 				s.State = overview.ReaderStarting // the run is about to be replaced
 			}

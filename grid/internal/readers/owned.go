@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -29,6 +30,12 @@ type ownedTables struct {
 	wake      chan struct{} // capacity 1
 	refreshes chan refreshRequest
 	rounds    wake.Notifier // signals that one is done
+	outbox    *outbox
+	// setBack says that the sink has waited for an operator since the followed tables were last compared.
+	setBack atomic.Bool
+
+	followedMu sync.Mutex
+	followed   map[int]*rereader // by the index of a table with Follow
 
 	// These belong to the goroutine of loop.
 	tables    []*ownedTable
@@ -44,7 +51,10 @@ type refreshRequest struct {
 }
 
 func newOwnedTables(r *run) *ownedTables {
-	return &ownedTables{run: r, wake: make(chan struct{}, 1), refreshes: make(chan refreshRequest)}
+	return &ownedTables{
+		run: r, wake: make(chan struct{}, 1), refreshes: make(chan refreshRequest),
+		outbox: &outbox{run: r, wake: make(chan struct{}, 1)}, followed: map[int]*rereader{},
+	}
 }
 
 // askRound returns the number of a round that begins after the call.
@@ -85,6 +95,9 @@ func (o *ownedTables) refresh(ctx context.Context, table string, columns []strin
 // loop runs until ctx ends.
 func (o *ownedTables) loop(ctx context.Context) {
 	defer o.rereading.Wait()
+	if !o.pause.paused {
+		o.rereading.Go(func() { o.outbox.loop(ctx, o.wake) })
+	}
 	ticker := time.NewTicker(probeEvery)
 	defer ticker.Stop()
 	for {
@@ -163,6 +176,15 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 			report.differences = append(report.differences, fmt.Sprintf("the entries of table %s may lack what the database has computed: %v", db.tables[t.index].Name, away))
 		}
 		done, differences = min(done, report.round), append(differences, report.differences...)
+	}
+	if db.shares() {
+		report := o.outbox.lastReport()
+		if done = min(done, report.round); report.round < asked {
+			wake.Signal(o.outbox.wake)
+		}
+		if report.trouble != "" {
+			differences = append(differences, report.trouble)
+		}
 	}
 	return done, differences
 }

@@ -215,7 +215,7 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 
 // plan starts, updates or stops the rereader.
 func (t *ownedTable) plan(ctx context.Context, round uint64) error {
-	if next := policyOf(t.record); t.policy == nil || !t.policy.equal(next) {
+	if next := policyOf(t.record, t.database.tables[t.index].Follow); t.policy == nil || !t.policy.equal(next) {
 		t.policy = next
 	}
 	plan := rereadPlan{t.policy, round}
@@ -234,7 +234,9 @@ func (t *ownedTable) plan(ctx context.Context, round uint64) error {
 		x := t.newRereader(t.database, t.from, t.index, def, t.wake)
 		x.setPlan(plan)
 		ctx, t.stop = context.WithCancel(ctx)
-		t.rereader = x
+		if t.rereader = x; t.policy.follows {
+			t.addFollowed(x)
+		}
 		t.rereading.Go(func() { x.loop(ctx) })
 	}
 	return nil

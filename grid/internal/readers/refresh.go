@@ -43,7 +43,7 @@ func (r *run) beginMigration(ctx context.Context, db *database, w *writer) (sour
 	restored := slices.ContainsFunc(w.positions, func(p position) bool { return p.refreshes != w.snapshot.refreshes })
 	stale := make([]bool, len(db.tables))
 	for i, t := range db.tables {
-		stale[i] = t.Owner == source.OwnerDatabase && (restored || slices.Contains(w.unloaded(i), true))
+		stale[i] = t.Owner == source.OwnerDatabase && (restored || slices.Contains(w.unloaded(i), true)) || t.Follow && restored
 	}
 	m, err := db.Migrate(ctx, w.snapshot.state, stale)
 	if err != nil || bytes.Equal(m.Begun, w.snapshot.state) {
@@ -67,11 +67,16 @@ func (f *follower) refreshAll(ctx context.Context, db *database, m *source.Migra
 		if !stale {
 			continue
 		}
-		if err := f.refresh(ctx, db, i); err != nil {
+		refresh := f.refresh
+		if db.tables[i].Follow {
+			refresh = f.refreshWritten
+		}
+		if err := refresh(ctx, db, i); err != nil {
 			return fmt.Errorf("refresh of table %s: %w", db.tables[i].Name, err)
 		}
 		f.log.Info("a table has been read again", "table", db.tables[i].Name, "space", db.tables[i].Space)
 	}
+	f.owned.setBack.Store(false)
 	return f.withWriter(ctx, func(w *writer) error {
 		w.snapshot.state, w.snapshot.refreshes = m.Done, w.snapshot.refreshes+1
 		_, err := w.commit(ctx, w.snapshotBatch(), func(_ int, at *position) bool { at.refreshes = w.snapshot.refreshes; return true })

@@ -57,8 +57,9 @@ type rereader struct {
 	advanced         wake.Notifier // signals that the stream has moved
 
 	// These belong to the goroutine of loop. heads are the ends of the changelogs at the start of the last sweep.
-	swept uint64 // the epoch that it has covered
-	heads []space.Seq
+	swept  uint64 // the epoch that it has covered
+	heads  []space.Seq
+	looked time.Time // at the sink's records
 
 	mu struct {
 		sync.Mutex
@@ -93,7 +94,7 @@ func (x *rereader) setPlan(plan rereadPlan) {
 	if old == plan.policy && x.mu.round == plan.round {
 		return
 	}
-	if old != nil && old != plan.policy && !plan.policy.equal(&rereadPolicy{all: old.all, generated: old.generated, awaited: old.awaited}) {
+	if old != nil && old != plan.policy && !plan.policy.equal(&rereadPolicy{all: old.all, follows: old.follows, generated: old.generated, awaited: old.awaited}) {
 		x.mu.epoch++
 	}
 	x.mu.policy, x.mu.round = plan.policy, plan.round
@@ -175,6 +176,11 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 			return false, true, err
 		}
 	}
+	if plan.policy.follows {
+		if err := x.nameRecorded(ctx, asked); err != nil {
+			return false, true, err
+		}
+	}
 	result, err := x.round(ctx, asked)
 	if err != nil {
 		return false, true, err
@@ -183,7 +189,7 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 	x.withKeys(func(w *waitingKeys) {
 		c, result.again = w.census(), result.again || w.epoch != x.swept || w.policy != plan.policy
 	})
-	report.differences = x.differences(&c)
+	report.differences, result.again = x.differences(&c), result.again || c.owed > 0
 	if plan.policy.migrating() && !result.again {
 		stale := len(plan.policy.stale) > 0
 		switch {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -43,6 +44,7 @@ type waitingKey struct {
 	obstacle  obstacle
 	retryAt   time.Time
 	absent    bool // the last round has found no entry and no claim
+	followedKey
 }
 
 // changedAfter reports whether a client has changed a field after a change.
@@ -61,17 +63,32 @@ type waitingKeys struct {
 	epoch uint64
 	// differing counts the keys without a fitting row, and uncounted those that were forgotten since the last sweep.
 	differing, uncounted int
+
+	// The rest is for a followed table. floor has the last change of each partition that may be missing from keys.
+	floor []space.Seq
+	// namings counts the keys that the replication stream has named, and reading is that count at the start of the round.
+	namings, reading uint64
+	// obsolete has the sink's records that can be removed, and rejections counts the entries that got their rows back meanwhile.
+	obsolete   map[string]source.RowRecord
+	rejections int
 }
 
 // forget drops all keys.
 func (w *waitingKeys) forget() {
 	w.keys, w.epoch, w.differing, w.uncounted = map[string]*waitingKey{}, w.epoch+1, 0, 0
+	w.floor, w.obsolete = make([]space.Seq, len(w.at)), map[string]source.RowRecord{}
+	for p := range w.at {
+		w.floor[p] = w.at[p].Seq
+	}
 }
 
 // note takes in a change of the space.
 func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
 	k := w.keys[string(c.Key)]
 	switch {
+	case c.Op == space.Removed && w.policy.follows:
+		w.noteRemoval(p, c)
+		return
 	case c.Op == space.Removed:
 		w.drop(string(c.Key))
 		return
@@ -80,9 +97,10 @@ func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
 	case k == nil && !w.policy.wants(c.Value):
 		return
 	case k == nil:
-		w.add(p, string(c.Key), c.Seq)
+		w.add(p, string(c.Key), c.Seq).inMemory = true
 		return
 	}
+	k.owed, k.inMemory, k.foreign = false, true, k.foreign && c.Op != space.Written
 	if k.last, k.retryAt = c.Seq, (time.Time{}); c.Before == nil {
 		k.created = c.Seq
 		return
@@ -115,6 +133,10 @@ func (w *waitingKeys) add(p space.PartitionID, key string, due space.Seq) *waiti
 // addSwept makes the key of an entry in a snapshot wait. Its changes since then have not been recorded,
 // so they count as changes of all fields.
 func (w *waitingKeys) addSwept(p space.PartitionID, e *space.Entry) {
+	if w.policy.follows { // all changes are recorded
+		w.name(e.Key, false)
+		w.keys[string(e.Key)].inMemory = true
+	}
 	known := w.keys[string(e.Key)] != nil
 	k := w.add(p, string(e.Key), e.Version)
 	if k.migrating, k.retryAt = w.policy.migrating(), (time.Time{}); !known {
@@ -125,6 +147,7 @@ func (w *waitingKeys) addSwept(p space.PartitionID, e *space.Entry) {
 func (w *waitingKeys) drop(key string) {
 	if k := w.keys[key]; k != nil {
 		w.obstruct(k, noObstacle)
+		w.floor[k.partition] = max(w.floor[k.partition], k.last)
 		delete(w.keys, key)
 	}
 }
@@ -141,7 +164,8 @@ func (w *waitingKeys) obstruct(k *waitingKey, o obstacle) {
 // written reports whether a watermark has reached the change that a key waits for.
 func (w *waitingKeys) written(k *waitingKey, marks map[space.PartitionID]space.Position) bool {
 	mark := marks[k.partition]
-	return !mark.History.IsZero() && mark.History == w.at[k.partition].History && mark.Seq >= k.due
+	return !mark.History.IsZero() && mark.History == w.at[k.partition].History && mark.Seq >= k.due &&
+		(!w.policy.follows || mark.Seq >= w.floor[k.partition])
 }
 
 // due returns the keys that can be read. With a zero time, that includes those that wait after an obstacle.
@@ -165,7 +189,7 @@ func (w *waitingKeys) block(key string, o obstacle, now time.Time) {
 		w.uncounted++
 	default:
 		w.obstruct(k, o)
-		k.retryAt, k.migrating = now.Add(blockedPause), k.migrating && o < obstacleNoRow
+		k.retryAt, k.migrating, k.owed = now.Add(blockedPause), k.migrating && o < obstacleNoRow, false
 	}
 }
 
@@ -173,11 +197,13 @@ func (w *waitingKeys) block(key string, o obstacle, now time.Time) {
 func (w *waitingKeys) settle(key string, k *waitingKey, watermark space.Seq, complete bool) {
 	switch {
 	case w.keys[key] != k: // the entry has been removed meanwhile
+	case k.named > w.reading: // the row has changed again, perhaps after it was read
 	case max(k.last, k.created) <= watermark && complete:
 		w.drop(key)
 	default:
 		w.obstruct(k, noObstacle)
 		k.due, k.migrating = max(k.last, k.created, k.due), k.migrating && !complete
+		k.owed = false
 		maps.DeleteFunc(k.fields, func(_ string, seq space.Seq) bool { return seq <= watermark })
 	}
 }
@@ -186,12 +212,16 @@ func (w *waitingKeys) settle(key string, k *waitingKey, watermark space.Seq, com
 type census struct {
 	// migrating counts the keys that a migration waits for, and moving those of them without an obstacle.
 	migrating, moving int
+	owed              int // keys that the last round should have read
 	count             [obstacles]int
 	example           [obstacles]string // the least key
 }
 
 func (w *waitingKeys) census() (c census) {
 	for key, k := range w.keys {
+		if k.owed && k.named <= w.reading {
+			c.owed++
+		}
 		if k.migrating {
 			if c.migrating++; k.obstacle == noObstacle {
 				c.moving++

@@ -11,7 +11,8 @@ import (
 // rereadPolicy says which fields the entries of a table take from their rows. It is immutable. Other fields are left
 // alone, because an entry may have the only copy of them.
 type rereadPolicy struct {
-	all       bool     // a trigger may change any column
+	all       bool     // a trigger or another writer may change any column
+	follows   bool     // entries also come and go with their rows
 	generated []string // taken after every write
 	awaited   []string // taken if the entry lacks them
 	// A migration or an operator has all entries take the fields in reread, and lose those in removed. Clients cannot
@@ -19,8 +20,8 @@ type rereadPolicy struct {
 	reread, removed, stale []string
 }
 
-func policyOf(r *columnsRecord) *rereadPolicy {
-	p := &rereadPolicy{all: r.Table.Triggers, reread: r.Reread, stale: r.Stale}
+func policyOf(r *columnsRecord, follows bool) *rereadPolicy {
+	p := &rereadPolicy{all: r.Table.Triggers || follows, follows: follows, reread: r.Reread, stale: r.Stale}
 	for i := range r.Table.Columns {
 		c := &r.Table.Columns[i]
 		if c.Generated {
@@ -39,7 +40,7 @@ func policyOf(r *columnsRecord) *rereadPolicy {
 }
 
 func (p *rereadPolicy) equal(q *rereadPolicy) bool {
-	return p.all == q.all && slices.EqualFunc(
+	return p.all == q.all && p.follows == q.follows && slices.EqualFunc(
 		[][]string{p.generated, p.awaited, p.reread, p.removed, p.stale}, [][]string{q.generated, q.awaited, q.reread, q.removed, q.stale}, slices.Equal)
 }
 

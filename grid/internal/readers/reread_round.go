@@ -30,12 +30,16 @@ type verdict struct {
 	watermark space.Seq
 	// complete is as rereadPolicy.patches returns it. probe says that the entry was not found, and op asks for a claim.
 	complete, probe bool
+	// restores says that op undoes a rejected write, and applied is its change. record is the sink's, of a probed key.
+	restores bool
+	applied  space.Seq
+	record   source.RowRecord
 }
 
 // round reads the rows of the keys that are due. With all, those include the keys that have met an obstacle lately.
 func (x *rereader) round(ctx context.Context, all bool) (result roundResult, err error) {
 	var idle bool
-	if x.withKeys(func(w *waitingKeys) { idle = len(w.keys) == 0 && !w.policy.migrating() }); idle {
+	if x.withKeys(func(w *waitingKeys) { idle, w.reading = len(w.keys) == 0 && !w.policy.migrating(), w.namings }); idle {
 		return result, nil
 	}
 	if result.standing, err = x.from.Reread(ctx, x.reader.Name, x.table, x.def.ID, nil); err != nil {
@@ -49,6 +53,9 @@ func (x *rereader) round(ctx context.Context, all bool) (result roundResult, err
 	x.withKeys(func(w *waitingKeys) { due = w.due(result.standing.Watermarks, now) })
 	for keys := range slices.Chunk(due, rereadKeys) {
 		again, err := x.reread(ctx, keys)
+		if x.advanced.Notify(); err == nil {
+			err = x.forgetObsolete(ctx)
+		}
 		if err != nil {
 			return result, err
 		}
@@ -66,7 +73,7 @@ func (x *rereader) reread(ctx context.Context, keys [][]byte) (again bool, err e
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	entries, err := readEntries(ctx, x.router, x.def.ID, keys)
+	entries, err := x.readEntries(ctx, keys)
 	if err != nil {
 		return false, err
 	}
@@ -91,6 +98,14 @@ func (x *rereader) reread(ctx context.Context, keys [][]byte) (again bool, err e
 	return again || retry, err
 }
 
+func (x *rereader) readEntries(ctx context.Context, keys [][]byte) ([]space.Entry, error) {
+	var follows bool
+	if x.withKeys(func(w *waitingKeys) { follows = w.policy.follows }); follows {
+		return x.readFollowed(ctx, keys)
+	}
+	return readEntries(ctx, x.router, x.def.ID, keys)
+}
+
 // judge decides about an entry, whose version is 0 if it was not found. It returns nil if there is nothing to send.
 // again says that the key stays due.
 func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source.Reread, now time.Time) (v *verdict, again bool) {
@@ -103,6 +118,12 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 	row, exists := found.Rows[key]
 	changed := e.Version > v.watermark
 	switch {
+	case w.policy.follows && changed && w.at[k.partition].Seq < e.Version:
+		return nil, true
+	case w.policy.follows && w.judgeRow(def, e, found, v, now):
+		if v.op.Code != 0 {
+			return v, false
+		}
 	case e.Version == 0 && k.migrating:
 		v.op, v.probe = def.PatchOp(e, nil), true
 		return v, false
@@ -167,6 +188,7 @@ func (x *rereader) patch(ctx context.Context, verdicts []*verdict) (again bool, 
 		}
 		x.withKeys(func(w *waitingKeys) {
 			for i, v := range c.verdicts {
+				v.applied = c.call.Reply.Seq
 				again = w.conclude(v, &c.call.Reply.Results[i], time.Now()) || again
 			}
 		})
@@ -185,8 +207,10 @@ func (w *waitingKeys) conclude(v *verdict, r *space.Result, now time.Time) (agai
 		w.block(v.key, obstacleUnfit, now)
 	case err != nil:
 		return true
+	case v.restores:
+		w.concludeRestore(v)
 	case v.probe && v.waiting.absent:
-		w.drop(v.key)
+		w.concludeAbsent(v)
 	case v.probe: // a claim may have ended since the read
 		v.waiting.absent = true
 		return true

@@ -53,6 +53,9 @@ func (x *rereader) noteItem(it cluster.FollowItem) error {
 			w.note(it.Partition, &it.Changes[i])
 		}
 		at := &w.at[it.Partition]
+		if at.History.IsZero() {
+			w.floor[it.Partition] = it.Position.Seq
+		}
 		at.History, at.Seq, waiting = it.Position.History, max(at.Seq, it.Position.Seq), len(w.keys) > 0
 	})
 	if x.advanced.Notify(); waiting {

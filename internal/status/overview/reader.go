@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
 
 // The states of a reader.
@@ -13,7 +15,7 @@ const (
 	ReaderStarting  = "starting"  // no member has reported it yet
 	ReaderLoading   = "loading"   // it copies tables, or brings spaces up to date with altered ones
 	ReaderFollowing = "following" // it applies the database's changes
-	ReaderLoaded    = "loaded"    // the grid owns all its tables, so there is nothing to follow
+	ReaderLoaded    = "loaded"    // the grid owns all its tables, and none is followed
 	ReaderWaiting   = "waiting"   // it has failed, and is retried
 	ReaderRemoving  = "removing"
 	ReaderPaused    = "paused" // the grid has been restored, and nobody has resumed it
@@ -77,7 +79,11 @@ type ReaderTable struct {
 	Space  string `json:"space"`
 	Owner  string `json:"owner"`
 	OnMiss bool   `json:"on_miss,omitempty"`
-	Loaded bool   `json:"loaded"`
+	// Follow says of a table that the grid writes that its entries get the changes of other writers.
+	Follow bool `json:"follow,omitempty"`
+	Loaded bool `json:"loaded"`
+	// Rejected counts the rejected transactions of a shared table that no function has taken, up to 1,024.
+	Rejected int `json:"rejected,omitempty"`
 	// Rows counts those that the host's last load has copied, of about Estimate.
 	Rows     int64 `json:"rows"`
 	Estimate int64 `json:"estimate"`
@@ -174,13 +180,27 @@ func readerRefused(v *View, r *Reader) Alarm {
 			Do:    "Fix the cause. Then check that they are equal:", Command: v.command("reader wait " + shellWord(r.Name)),
 		}
 	default:
-		return Alarm{}
+		return rejectionsWaiting(v, r)
 	}
 	return Alarm{
 		Says:    fmt.Sprintf("Reader %s has left out %s that cannot be entries. Their keys are not found.", r.Name, some(uint64(r.DeadLetters), "row")),
 		Do:      "Correct the rows in the database. To list them with the reasons:",
 		Command: v.command(DeadLettersCommand),
 	}
+}
+
+func rejectionsWaiting(v *View, r *Reader) Alarm {
+	for _, t := range r.Tables {
+		if t.Rejected > 0 {
+			return Alarm{
+				after:   readerPatience,
+				Says:    fmt.Sprintf("Table %s has rejected at least %s that the grid had acknowledged, and no function takes them.", t.Table, some(uint64(t.Rejected), "transaction")),
+				Do:      "Deploy a unit with processingunit.OnRejected for space " + t.Space + ", or settle each one and delete its job. To list them:",
+				Command: v.command("query " + shellWord(rejected.Queue(t.Space).Name) + " --allow-scan"),
+			}
+		}
+	}
+	return Alarm{}
 }
 
 func readerReloaded(v *View, r *Reader) Alarm {
