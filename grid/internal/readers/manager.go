@@ -45,6 +45,8 @@ type Request struct {
 	// Table and Columns limit source.DoReload to some columns of one table. The reader need not be paused then.
 	Table   string   `json:"table,omitempty"`
 	Columns []string `json:"columns,omitempty"`
+	// Announce is as in source.ResumeRequest.
+	Announce bool `json:"announce,omitempty"`
 	// Version is that of the sender's control state. The answer is of that state or a later one.
 	Version uint64 `json:"version,omitempty"`
 }
@@ -333,7 +335,7 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		}
 		return nil, m.resume(ctx, &q)
 	case source.DoPrune:
-		return marshal(m.prune(access.With(ctx, nil), q.Reader))
+		return marshal(m.pruneOrAnnounce(access.With(ctx, nil), &q))
 	}
 	return nil, invalid(fmt.Errorf("readers cannot %q", q.Do))
 }

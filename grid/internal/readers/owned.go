@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -31,8 +30,6 @@ type ownedTables struct {
 	refreshes chan refreshRequest
 	rounds    wake.Notifier // signals that one is done
 	outbox    *outbox
-	// setBack says that the sink has waited for an operator since the followed tables were last compared.
-	setBack atomic.Bool
 
 	followedMu sync.Mutex
 	followed   map[int]*rereader // by the index of a table with Follow

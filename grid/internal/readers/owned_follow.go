@@ -129,17 +129,18 @@ func (f *follower) refreshWritten(ctx context.Context, db *database, table int) 
 	limited, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	if err := f.Grid.FlushSink(limited, f.reader.Name); err != nil {
-		if source.AwaitsChoice(err) {
-			f.owned.setBack.Store(true)
-		}
 		return fmt.Errorf("the reader waits for its sink: %w", err)
+	}
+	pruning, err := f.pruneAnnounced(ctx, &f.reader)
+	if err != nil {
+		return err
 	}
 	for cursor := [][]byte(nil); ; {
 		rows, next, err := db.Page(ctx, table, cursor) // the first also publishes the table
 		if err != nil {
 			return err
 		}
-		if f.owned.setBack.Load() { // the operator has kept the grid, so the rows without an entry are to be deleted
+		if pruning {
 			break
 		}
 		if err := x.readMissing(ctx, rows); err != nil {

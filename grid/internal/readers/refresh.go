@@ -76,7 +76,6 @@ func (f *follower) refreshAll(ctx context.Context, db *database, m *source.Migra
 		}
 		f.log.Info("a table has been read again", "table", db.tables[i].Name, "space", db.tables[i].Space)
 	}
-	f.owned.setBack.Store(false)
 	return f.withWriter(ctx, func(w *writer) error {
 		w.snapshot.state, w.snapshot.refreshes = m.Done, w.snapshot.refreshes+1
 		_, err := w.commit(ctx, w.snapshotBatch(), func(_ int, at *position) bool { at.refreshes = w.snapshot.refreshes; return true })

@@ -95,6 +95,9 @@ func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
 }
 
 func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pruned, err error) {
+	if err := announcePrune(ctx, g, name); err != nil {
+		return pruned, err
+	}
 	if err := g.ResyncSink(ctx, name); err != nil {
 		return pruned, err
 	}
@@ -110,6 +113,18 @@ func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pru
 	}
 	err = errors.Join(json.Unmarshal(answer, &pruned), g.FlushSink(ctx, name))
 	return pruned, err
+}
+
+func announcePrune(ctx context.Context, g *grid.Grid, name string) error {
+	if engine.Router(g).State().Level < space.LevelSharedTables {
+		return nil
+	}
+	request, err := json.Marshal(source.ResumeRequest{Do: source.DoPrune, Reader: name, Announce: true})
+	if err != nil {
+		return fmt.Errorf("ask about a reader: %w", err)
+	}
+	_, err = operate(ctx, g, request)
+	return err
 }
 
 func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {

@@ -20,13 +20,8 @@ const missedProbeTime = 3 * time.Second
 func CheckMissed(ctx context.Context, flush func(context.Context, string) error, sink string) error {
 	ctx, cancel := context.WithTimeout(ctx, missedProbeTime)
 	defer cancel()
-	if err := flush(ctx, sink); AwaitsChoice(err) {
+	if err := flush(ctx, sink); err != nil && (strings.Contains(err.Error(), MissedChanges) || strings.Contains(err.Error(), SetBack)) {
 		return err
 	}
 	return nil
-}
-
-// AwaitsChoice reports whether the error of a flush says that the sink is stopped with MissedChanges or SetBack.
-func AwaitsChoice(err error) bool {
-	return err != nil && (strings.Contains(err.Error(), MissedChanges) || strings.Contains(err.Error(), SetBack))
 }

@@ -11,6 +11,9 @@ const (
 type ResumeRequest struct {
 	Do     string `json:"do"`
 	Reader string `json:"reader"`
+	// Announce, from space.LevelSharedTables on, makes DoPrune only record that it will follow. Until then, following
+	// gives no entries to the rows that it is to delete.
+	Announce bool `json:"announce,omitempty"`
 }
 
 // Pruned is the answer to DoPrune.
