@@ -51,7 +51,7 @@ func (db *database) describeAll(ctx context.Context) {
 	})
 }
 
-// tableSurvey is the results of notesOn and estimate for one table.
+// tableSurvey is the results of unseenEffects and estimate for one table.
 type tableSurvey struct {
 	notes             []string
 	rows, bytes       int64
@@ -62,7 +62,7 @@ func (db *database) survey(ctx context.Context, tables []*table) []tableSurvey {
 	all := make([]tableSurvey, len(tables))
 	concurrently(len(tables), func(i int) {
 		if s, t := &all[i], tables[i]; t != nil {
-			s.notes, s.notesErr = db.notesOn(ctx, t)
+			s.notes, s.notesErr = db.unseenEffects(ctx, t)
 			s.rows, s.bytes, s.sizeErr = db.estimate(ctx, t)
 		}
 	})

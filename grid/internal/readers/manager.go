@@ -45,6 +45,8 @@ type Request struct {
 	// Table and Columns limit source.DoReload to some columns of one table. The reader need not be paused then.
 	Table   string   `json:"table,omitempty"`
 	Columns []string `json:"columns,omitempty"`
+	// Announce is as in source.ResumeRequest.
+	Announce bool `json:"announce,omitempty"`
 	// Version is that of the sender's control state. The answer is of that state or a later one.
 	Version uint64 `json:"version,omitempty"`
 }
@@ -157,6 +159,11 @@ func (m *Manager) host(ctx context.Context, reader cluster.Reader, pause pause, 
 		delete(m.runs, reader.Number)
 	}()
 	defer m.Node.Connectors().Handle(connectorPrefix+reader.Name, r.answer)()
+	if pause.reload {
+		if err := r.detachSink(ctx); err != nil {
+			return err
+		}
+	}
 	return r.loop(ctx)
 }
 
@@ -221,9 +228,13 @@ func (m *Manager) close(db *database) {
 	}
 }
 
-// followed reports whether the database owns any of the tables.
+// followed reports whether the reader needs the database's log.
 func (db *database) followed() bool {
-	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerDatabase })
+	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerDatabase || t.Follow })
+}
+
+func (db *database) shares() bool {
+	return slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Shared })
 }
 
 // FindRows looks up keys of a reader's space, and returns the rows with the lease that they get.
@@ -324,7 +335,7 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		}
 		return nil, m.resume(ctx, &q)
 	case source.DoPrune:
-		return marshal(m.prune(access.With(ctx, nil), q.Reader))
+		return marshal(m.pruneOrAnnounce(access.With(ctx, nil), &q))
 	}
 	return nil, invalid(fmt.Errorf("readers cannot %q", q.Do))
 }
@@ -364,6 +375,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 		s := unhostedStatus(&reader)
 		if r := m.runs[reader.Number]; r != nil {
 			s = r.progress.read()
+			r.owned.describe(&s)
 			if r.reader.Config != reader.Config || r.pause != pauseOf(m.router.State(), &reader) {
 				s.State = overview.ReaderStarting // the run is about to be replaced
 			}

@@ -18,8 +18,8 @@ import (
 const (
 	// namedSlice is how long one step works on named keys, so that the catalog is still compared.
 	namedSlice = time.Second
-	// namedPatience is how long a wait for the reader lasts while named keys stay busy. It then ends with a difference.
-	namedPatience = 5 * time.Second
+	// namedPassPatience is how long a wait for the reader lasts while named keys stay busy. It then ends with a difference.
+	namedPassPatience = 5 * time.Second
 )
 
 // namedPass goes through the keys that the sink has named, page by page.
@@ -74,7 +74,7 @@ func (o *ownedTables) stepNamed(ctx context.Context, db *database, asked uint64)
 		x.done, x.differences, x.busySince = x.round, x.found.texts(), time.Time{}
 	case x.busySince.IsZero():
 		x.busySince = time.Now()
-	case time.Since(x.busySince) > namedPatience:
+	case time.Since(x.busySince) > namedPassPatience:
 		if x.done, x.differences = x.round, x.found.texts(); err != nil {
 			x.differences = append(x.differences, fmt.Sprintf("entries may lack what cascades have done to their rows: %v", err))
 		}

@@ -100,6 +100,9 @@ func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
 }
 
 func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pruned, err error) {
+	if err := announcePrune(ctx, g, name); err != nil {
+		return pruned, err
+	}
 	for range resyncAttempts {
 		if err = resyncAndFlush(ctx, g, name); err == nil || !strings.Contains(err.Error(), source.MissedChanges) {
 			break
@@ -124,6 +127,18 @@ func resyncAndFlush(ctx context.Context, g *grid.Grid, name string) error {
 		return err
 	}
 	return g.FlushSink(ctx, name)
+}
+
+func announcePrune(ctx context.Context, g *grid.Grid, name string) error {
+	if engine.Router(g).State().Level < space.LevelSharedTables {
+		return nil
+	}
+	request, err := json.Marshal(source.ResumeRequest{Do: source.DoPrune, Reader: name, Announce: true})
+	if err != nil {
+		return fmt.Errorf("ask about a reader: %w", err)
+	}
+	_, err = operate(ctx, g, request)
+	return err
 }
 
 func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {
