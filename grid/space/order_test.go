@@ -43,7 +43,10 @@ func TestPlacesOfIndependentWrites(t *testing.T) {
 		var got []string
 		for i := range changes {
 			mark, _ := order.MarkOf(changes[i].Extra)
-			got = append(got, fmt.Sprintf("%s%v", changes[i].Key, mark.Place))
+			at := mark.Place
+			if got = append(got, fmt.Sprintf("%s{%d %d %d}", changes[i].Key, at.Txn, at.Write, at.Deleted)); at.Detailed() {
+				t.Errorf("%s: the place %+v has details that no operation gave", ops, at)
+			}
 		}
 		if changes[0].Apart {
 			got = append(got, "apart")
