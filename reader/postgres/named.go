@@ -15,7 +15,7 @@ const (
 	namedKeysQuery = `SELECT convert_from(entry, 'UTF8'), key, xmin::text ` + namedRows + ` AND (space, key) > ($3, $4) ORDER BY space, key LIMIT $5`
 	// A row that is locked is being named again.
 	forgetKeysStatement = `DELETE FROM spacegrid.stage WHERE ctid = ANY (ARRAY(SELECT ctid ` + namedRows + `
-		AND (space, key, xmin::text) IN (SELECT * FROM unnest($3::integer[], $4::bytea[], $5::text[])) FOR UPDATE SKIP LOCKED))`
+		AND (space, key, xmin::text) IN (SELECT s, k, x FROM unnest($3::integer[], $4::bytea[], $5::text[]) AS u (s, k, x)) FOR UPDATE SKIP LOCKED))`
 )
 
 var _ source.KeyNamer = (*database)(nil)

@@ -22,7 +22,7 @@ const (
 	// forgetRowsQuery skips locked records, so it never waits for the sink and cannot be part of a deadlock.
 	forgetRowsQuery = `
 DELETE FROM spacegrid.shared_row WHERE ctid = ANY (ARRAY(SELECT ctid FROM spacegrid.shared_row WHERE ` + ofSink + ` AND space = $2
-	AND (key, seq) IN (SELECT * FROM unnest($3::bytea[], $4::bigint[])) FOR UPDATE SKIP LOCKED))`
+	AND (key, seq) IN (SELECT k, s FROM unnest($3::bytea[], $4::bigint[]) AS u (k, s)) FOR UPDATE SKIP LOCKED))`
 
 	// rejectionsQuery returns up to 1,024 jobs, and ends with the one that reaches 4 MiB.
 	rejectionsQuery = `

@@ -35,9 +35,9 @@ type sharedRows map[rowID]sharedRow
 
 // judge decides which transactions are rejected, and returns the rows as they are afterwards. migrating returns the
 // columns of a step's table that a migration concerns.
-func (before sharedRows) judge(txns []*transaction, migrating func(*step) []space.Column) sharedRows {
-	rows, next := make(sharedRows, len(before)), sharedRows{}
-	maps.Copy(rows, before)
+func (known sharedRows) judge(txns []*transaction, migrating func(*step) []space.Column) sharedRows {
+	rows, next := make(sharedRows, len(known)), sharedRows{}
+	maps.Copy(rows, known)
 	for _, t := range txns {
 		clear(next)
 		t.steps, t.queue, t.conflict = t.steps[:0], "", nil
@@ -64,17 +64,17 @@ func (before sharedRows) judge(txns []*transaction, migrating func(*step) []spac
 }
 
 // conclude takes in the verdict on a transaction. next has its rows in case that it is written.
-func (rows sharedRows) conclude(t *transaction, next sharedRows) {
+func (known sharedRows) conclude(t *transaction, next sharedRows) {
 	for i := range t.all {
-		t.queue = cmp.Or(t.queue, rows[t.all[i].row()].queue)
+		t.queue = cmp.Or(t.queue, known[t.all[i].row()].queue)
 	}
 	if t.conflict = cmp.Or(t.refused, t.conflict); t.conflict == nil {
-		maps.Copy(rows, next)
+		maps.Copy(known, next)
 		return
 	}
 	for i := range t.all {
 		if s := &t.all[i]; s.ofExistingTable() {
-			rows[s.row()] = sharedRow{values: rows[s.row()].values, rejected: s.change.Seq, queue: t.queue, doomed: true}
+			known[s.row()] = sharedRow{values: known[s.row()].values, rejected: s.change.Seq, queue: t.queue, doomed: true}
 		}
 	}
 }

@@ -28,7 +28,10 @@ func TestReserveGivesNoIDTwice(t *testing.T) {
 				}
 				r.add(ids)
 			case 2:
-				backup, _ = json.Marshal(r)
+				var err error
+				if backup, err = json.Marshal(r); err != nil {
+					t.Fatal(err)
+				}
 			case 3:
 				if !restores {
 					sequence.Last = random.Int64N(sequence.Last + 1)

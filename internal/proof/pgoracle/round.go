@@ -53,8 +53,10 @@ func (g *Generator) NextRound(left int) Round {
 	r := Round{Transactions: min(left, 1+g.IntN(min(longest, 15<<min(g.rounds, 4)))), Paused: g.percent(50)}
 	r.Event = pick(g.chance, []Event{NoEvent, NoEvent, Expiry, Migrate, Disconnect})
 	switch n := g.IntN(100); {
-	case n < 2:
-		r.Event = []Event{Crash, ColdStart}[n]
+	case n == 0:
+		r.Event = Crash
+	case n == 1:
+		r.Event = ColdStart
 	case n < 55:
 		r.Event = g.favored
 	}

@@ -66,7 +66,7 @@ func (r *run) must(err error) {
 	labtest.Must(r.T, err)
 }
 
-func (r *run) note(format string, args ...any) {
+func (r *run) notef(format string, args ...any) {
 	r.story = append(r.story, fmt.Sprintf(format, args...))
 }
 
@@ -117,7 +117,7 @@ func (r *run) pause(paused bool) {
 }
 
 func (r *run) round(round Round) {
-	r.note("-- %+v", round)
+	r.notef("-- %+v", round)
 	r.counts[string(round.Event)]++
 	if round.Paused {
 		r.pause(true)
@@ -150,7 +150,7 @@ func (r *run) send(t Transaction, last bool) {
 	verdict, end := r.gen.Judge(t, trial, last), "ROLLBACK"
 	if verdict != Skip {
 		err = r.app.commit(t)
-		r.note("%-6s %s", verdict, t)
+		r.notef("%-6s %s", verdict, t)
 		switch {
 		case err == nil:
 			r.gen.Acknowledged(t, trial, verdict)
@@ -159,7 +159,7 @@ func (r *run) send(t Transaction, last bool) {
 				end = "COMMIT"
 			}
 		case errors.Is(err, grid.ErrLoading), verdict != Commit && (errors.Is(err, grid.ErrInvalid) || errors.Is(err, grid.ErrNotFound) || errors.Is(err, grid.ErrExists)):
-			r.note("       refused at once: %v", err)
+			r.notef("       refused at once: %v", err)
 			r.counts["refused"]++
 		default:
 			r.Fatalf("the grid fails with %v: %s", err, t)
@@ -199,7 +199,7 @@ func (r *run) expire() {
 	_, err := r.g.Renew(r.Context(), r.gen.Space(key.Table), []byte(key.ID), lease)
 	r.must(err)
 	began := time.Now()
-	r.note("       %s gets a lease", key)
+	r.notef("       %s gets a lease", key)
 	for _, t := range detach {
 		r.send(t, false)
 	}
@@ -211,7 +211,7 @@ func (r *run) expire() {
 		return err
 	}
 	if gone(r.Context()) == nil && table.ExpiryDeletes() && len(detach) > 0 {
-		r.note("       the lease has ended too early to tell the order")
+		r.notef("       the lease has ended too early to tell the order")
 		r.gen.Expected.AnyLetters, r.gen.Expected.Precision = true, Unknown
 		for _, t := range detach {
 			r.gen.Expected.Unordered = append(r.gen.Expected.Unordered, t[0].Key)
@@ -222,7 +222,7 @@ func (r *run) expire() {
 		time.Sleep(trafficPause)
 	}
 	labtest.Await(r.T, patience, "the lease ends", gone)
-	if r.note("       %s has expired", key); table.ExpiryDeletes() {
+	if r.notef("       %s has expired", key); table.ExpiryDeletes() {
 		r.must(r.db.exec(r.gen.SQL(&Write{Key: key, Kind: Delete})))
 	} else {
 		r.gen.Expired(key)
@@ -237,10 +237,10 @@ func (r *run) migrate(round Round) {
 		}
 		r.compare(r.settle())
 	}
-	r.note("       %s", m.SQL)
+	r.notef("       %s", m.SQL)
 	r.must(r.db.migrate(m.SQL))
 	if m.Applied(); m.Resync {
-		r.note("       pump resync")
+		r.notef("       pump resync")
 		r.must(r.g.ResyncSink(r.Context(), r.gen.Name()))
 		r.gen.Expected.AnyLetters = true
 	}
@@ -259,7 +259,7 @@ func (r *run) coldStart(round Round) {
 		return
 	}
 	if round.KeepGrid {
-		r.note("       reader resume --keep grid")
+		r.notef("       reader resume --keep grid")
 		failure := r.command(r.Context(), "reader", "resume", name, "--keep", "grid", "--yes")
 		switch onMiss := slices.ContainsFunc(r.gen.Tables, func(t *Table) bool { return t.OnMiss }); {
 		case failure == "":
@@ -269,7 +269,7 @@ func (r *run) coldStart(round Round) {
 			r.Fatal(failure)
 		}
 	}
-	r.note("       reader resume --keep database")
+	r.notef("       reader resume --keep database")
 	r.mustRun("reader", "resume", name, "--keep", "database", "--yes")
 	r.gen.Expected.Precision = Unknown
 	r.gen.Reloaded()
@@ -350,7 +350,7 @@ func (r *run) dropLetters() {
 		if at < 0 {
 			return
 		}
-		r.note("       pump dead drop: %s", r.app.keyOf(&letters[at]))
+		r.notef("       pump dead drop: %s", r.app.keyOf(&letters[at]))
 		if err := r.g.DropDeadLetter(r.Context(), r.gen.Name(), letters[at].DeadLetterID); !errors.Is(err, grid.ErrNotFound) {
 			r.must(err)
 		}
@@ -367,7 +367,7 @@ func (r *run) correct(keys []Key) *Observed {
 		r.must(r.g.WaitReader(r.Context(), r.gen.Name())) // a migration may have waited for the letters
 	}
 	if t := r.gen.Corrections(SortedKeys(set), r.read()); len(t) > 0 {
-		r.note("%-6s %s", "fix", t)
+		r.notef("%-6s %s", "fix", t)
 		r.must(r.app.commit(t))
 	}
 	r.gen.Reloaded(keys...)

@@ -168,7 +168,8 @@ func (s *Schema) Config(dsn string) string {
 	if s.Reader {
 		list = "tables"
 	}
-	text := fmt.Sprintf("dsn: %s\n%s:\n", dsn, list)
+	var text strings.Builder
+	fmt.Fprintf(&text, "dsn: %s\n%s:\n", dsn, list)
 	for _, t := range s.Tables {
 		more := fmt.Sprintf("existing: true, delete_on: [%s]", strings.Join(t.DeleteOn, ", "))
 		if s.Reader {
@@ -183,9 +184,9 @@ func (s *Schema) Config(dsn string) string {
 		if t.Granted {
 			more += ", columns: [{name: " + strings.Join(t.ColumnNames(), "}, {name: ") + "}]"
 		}
-		text += fmt.Sprintf("  - {table: %s.%s, space: %s, %s}\n", s.Name(), t.Name, s.Space(t.Name), more)
+		fmt.Fprintf(&text, "  - {table: %s.%s, space: %s, %s}\n", s.Name(), t.Name, s.Space(t.Name), more)
 	}
-	return text
+	return text.String()
 }
 
 // ColumnNames returns the key and the other mapped columns.

@@ -40,16 +40,16 @@ type Transaction []Write
 func (t Transaction) String() string {
 	var parts []string
 	for _, w := range t {
-		text := fmt.Sprint(w.Kind, " ", w.Key)
+		words := []string{fmt.Sprint(w.Kind, " ", w.Key)}
 		for _, name := range slices.Sorted(maps.Keys(w.Set)) {
 			if name != idColumn {
-				text += fmt.Sprintf(" %s=%s", name, w.Set[name])
+				words = append(words, fmt.Sprintf("%s=%s", name, w.Set[name]))
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(w.Add)) {
-			text += fmt.Sprintf(" %s+=%s", name, w.Add[name])
+			words = append(words, fmt.Sprintf("%s+=%s", name, w.Add[name]))
 		}
-		parts = append(parts, text)
+		parts = append(parts, strings.Join(words, " "))
 	}
 	return strings.Join(parts, "; ")
 }
