@@ -11,9 +11,9 @@ import (
 // commands. A follower applies and stores them, and a spare member does neither. These make their processor times about
 // equal for a method that computes for 200 µs.
 const (
-	leaderShare   = 3
-	followerShare = 4
-	spareShare    = 7
+	leaderShare   = 6
+	followerShare = 8
+	spareShare    = 11
 )
 
 // spareMembers are the active members that hold no replica, as of one state.
