@@ -13,15 +13,15 @@ import (
 // one by one: short, long and corrupt ones, and those for partitions of other groups.
 func TestLookingAheadChangesNothing(t *testing.T) {
 	draw := rand.New(rand.NewPCG(3, 4))
-	h := quietHost(t)
-	var twins []*space.Partition
+	var hosted, twins []*space.Partition
 	for id := range space.PartitionID(3) {
 		p, twin := space.New(id, space.History{1}), space.New(id, space.History{1})
 		define := space.DefineCommand(&space.Definition{ID: 1, Name: "s"})
 		p.Apply(0, &define)
 		twin.Apply(0, &define)
-		h.All()[id], twins = newHostedPartition(p), append(twins, twin)
+		hosted, twins = append(hosted, p), append(twins, twin)
 	}
+	h := quietHost(t, hosted...)
 	for entry := range 60 {
 		var commands, want [][]byte
 		for range 1 + draw.IntN(1<<draw.IntN(8)) {

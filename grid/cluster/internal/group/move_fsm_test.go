@@ -16,9 +16,11 @@ func quietHost(t *testing.T, partitions ...*space.Partition) *FSM {
 		Applied: func([]space.PartitionID) {}, Granted: func(space.PartitionID, []space.Grant) {}, Restored: func() {},
 		Spill: func(*space.Changelog) {}, Moved: func(space.PartitionID) {}, Stop: func(err error) { t.Error(err) },
 	})
+	hosted := map[space.PartitionID]*Hosted{}
 	for _, p := range partitions {
-		h.All()[p.ID()] = newHostedPartition(p)
+		hosted[p.ID()] = newHostedPartition(p)
 	}
+	h.partitions.Store(hosted)
 	t.Cleanup(func() { h.moves.copy.Load().close() })
 	return h
 }
