@@ -19,8 +19,8 @@ func (a *app) deadDropCommand() *cobra.Command {
 	c := a.deadSettleCommand("drop", "Discard a dead letter with the rest of its transaction", a.dropLetters)
 	c.Long = `Discard a dead letter and all other changes of its transaction, also those that are
 listed as parked, and print them. They never reach the sink, and their entries stay in
-the grid. Later transactions that were queued behind it are then delivered, unless the
-sink rejects them too.`
+the grid, unless a reader gives them their rows back. Later transactions that were queued
+behind it are then delivered, unless the sink rejects them too.`
 	return c
 }
 

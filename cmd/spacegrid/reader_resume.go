@@ -29,6 +29,7 @@ grid, nothing is written, and you choose:
   --keep grid       the tables get the entries, and rows without an entry are deleted
 
 The same choice is due when the database of a shared table has lost writes, as in a failover.
+--keep grid stops before a delete that would cascade to an entry, unless you add --force.
 
 --keep database loses what clients have written to those spaces since the restore. At a site
 that was promoted they go on by themselves, so there it also takes --force: instead, recover
@@ -54,7 +55,7 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 						return err
 					}
 				}
-				pruned, err = manage.ResumeReader(ctx, g, args[0], source.Owner(keep))
+				pruned, err = manage.ResumeReader(ctx, g, args[0], manage.Side{Keep: source.Owner(keep), Cascade: force})
 				return err
 			})
 			if err != nil {
@@ -72,6 +73,6 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 	}
 	c.Flags().StringVar(&keep, "keep", "", "the side that wins where tables of the grid differ from their spaces: database or grid")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm --keep")
-	c.Flags().BoolVar(&force, "force", false, "allow --keep database at a site that was promoted, and --keep grid after a cold start for tables that load on a miss")
+	c.Flags().BoolVar(&force, "force", false, "allow --keep database at a site that was promoted, and --keep grid for tables that load on a miss or with deletes that cascade to entries")
 	return c
 }

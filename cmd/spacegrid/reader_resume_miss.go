@@ -10,7 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
-// refuseLostDeletes refuses to keep the grid's side after a cold start if a table that it owns is loaded on a miss. There a row
+// refuseLostDeletes refuses to keep the grid's side of a stopped sink if a table that it owns is loaded on a miss. There a row
 // without an entry may be that of a deleted one, which the next look-up would bring back.
 func refuseLostDeletes(ctx context.Context, g *grid.Grid, reader string) error {
 	var names []string
@@ -25,7 +25,7 @@ func refuseLostDeletes(ctx context.Context, g *grid.Grid, reader string) error {
 	}
 	return &space.Error{
 		Code: space.CodeConflict,
-		Detail: "these spaces are loaded on a miss, so entries whose deletes the cold start has lost would come back from their rows: " +
+		Detail: "these spaces are loaded on a miss, so entries whose deletes were lost would come back from their rows: " +
 			strings.Join(names, ", ") + "; nothing was changed",
 		Hint: "delete those rows by SQL and repeat with --force, or choose --keep database",
 	}

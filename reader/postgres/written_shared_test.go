@@ -198,7 +198,7 @@ func TestDatabaseIsSetBack(t *testing.T) {
 			o.wantEntry("1", `{"id": 1, "n": 10}`)
 			o.wantAbsent("2")
 			o.wantRow("SELECT n FROM t WHERE id = 1", "1")
-			_, err := manage.ResumeReader(o.bounded(), o.g, o.name, keep)
+			_, err := manage.ResumeReader(o.bounded(), o.g, o.name, manage.Side{Keep: keep})
 			o.must(err)
 		}
 		o.eventually("a new slot", func() bool { return keep == source.OwnerDatabase || o.status().Reloaded != "" })
@@ -252,4 +252,46 @@ func TestSharedTableIsMigrated(t *testing.T) {
 	o.wantEntry("1", `{"id": 1, "amount": 10, "note": "a", "added": 5}`)
 	o.wantEntry("2", `{"id": 2, "amount": 2, "note": "c", "added": 5}`)
 	o.remove()
+}
+
+// Keeping the grid deletes the rows of expired entries, but takes no entry with them unless it is told to.
+func TestKeepingTheGridRefusesACascadeToAnEntry(t *testing.T) {
+	t.Parallel()
+	o := onSingle(t, `
+		CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE CASCADE);
+		CREATE TABLE orders (id int PRIMARY KEY, "the seat" int REFERENCES t ON DELETE CASCADE)`,
+		"{table: t, owner: grid}, {table: orders, owner: grid}")
+	o.sql("INSERT INTO t VALUES (1, NULL), (2, 1)")
+	o.must(o.g.Transact(o.bounded(), func(tx *grid.Tx) error { return tx.Write("orders", o.entry("7", `{"id": 7, "the seat": 2}`)) }))
+	o.flush()
+	_, err := manage.ResumeReader(o.bounded(), o.g, o.name, manage.Side{Keep: source.OwnerGrid})
+	if err == nil || !strings.Contains(err.Error(), `would cascade to entry "7" of space orders`) {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	o.flush()
+	o.wantRow("SELECT (SELECT count(*) FROM t) || '/' || (SELECT count(*) FROM orders)", "2/1")
+	_, err = manage.ResumeReader(o.bounded(), o.g, o.name, manage.Side{Keep: source.OwnerGrid, Cascade: true})
+	o.must(err)
+	o.converge()
+	o.wantRow("SELECT (SELECT count(*) FROM t) || '/' || (SELECT count(*) FROM orders)", "0/0")
+}
+
+// A column of sql_columns does not lose its protection by a rename: the sink waits until the settings have the new name.
+func TestRenamedColumnThatOnlySQLWrites(t *testing.T) {
+	t.Parallel()
+	o := onSingle(t, "CREATE TABLE t (id int PRIMARY KEY, buyer text, price int); INSERT INTO t VALUES (1, NULL, 10), (2, NULL, 10)",
+		"{table: t, owner: shared, sql_columns: [price]}")
+	o.sql("ALTER TABLE t RENAME price TO cost")
+	o.must(o.change("1", grid.Set("buyer", "ann")))
+	o.eventually("the sink to name the setting", func() bool {
+		sinks, err := o.g.Inspect(o.bounded(), o.g.Members()[0].ID, "sinks")
+		o.must(err)
+		return strings.Contains(string(sinks), "sql_columns lists price")
+	})
+	o.must(o.g.AlterReader(o.bounded(), o.name, o.withTables("{table: t, owner: shared, sql_columns: [cost]}"), false))
+	o.converge()
+	o.must(o.change("2", grid.Set("cost", 0)))
+	o.converge()
+	o.wantRejected("column cost, which only SQL writes")
+	o.wantRow("SELECT string_agg(concat(buyer, '/', cost), ' ' ORDER BY id) FROM t", "ann/10 /10")
 }

@@ -89,6 +89,11 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 		identifying = append(identifying, m.Routing)
 	}
 	l.bindColumns(t, identifying, &wrong)
+	for _, name := range m.SQLColumns { // a renamed one must not lose its protection
+		if t.Column(name) == nil {
+			wrong.add("sql_columns lists "+name+", which is no column", "correct the setting with spacegrid reader alter, or give the column its name back")
+		}
+	}
 	if !readOnly {
 		l.checkPrivileges(t, &facts, &wrong)
 	}

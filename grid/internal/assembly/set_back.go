@@ -26,7 +26,7 @@ type setBackError struct {
 }
 
 func (e *setBackError) Error() string {
-	return fmt.Sprintf("grid: %s (to keep the grid, and overwrite what SQL has written: spacegrid reader resume %s --keep grid --yes ; "+
+	return fmt.Sprintf("grid: %s (to keep the grid, overwrite what SQL has written, and delete the rows that have no entry: spacegrid reader resume %s --keep grid --yes ; "+
 		"to keep the tables, and lose the writes that they lack: spacegrid reader resume %[2]s --keep database --yes)", source.SetBack, e.sink)
 }
 

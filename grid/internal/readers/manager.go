@@ -45,8 +45,9 @@ type Request struct {
 	// Table and Columns limit source.DoReload to some columns of one table. The reader need not be paused then.
 	Table   string   `json:"table,omitempty"`
 	Columns []string `json:"columns,omitempty"`
-	// Announce is as in source.ResumeRequest.
-	Announce bool `json:"announce,omitempty"`
+	// Announce and KeepEntries are as in source.ResumeRequest.
+	Announce    bool `json:"announce,omitempty"`
+	KeepEntries bool `json:"keep_entries,omitempty"`
 	// Version is that of the sender's control state. The answer is of that state or a later one.
 	Version uint64 `json:"version,omitempty"`
 }

@@ -3,6 +3,7 @@ package readers
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,7 +22,7 @@ const pruneLease = 24 * time.Hour
 func (m *Manager) pruneOrAnnounce(ctx context.Context, q *Request) (result source.Pruned, err error) {
 	op := space.Op{Code: space.OpPutRow, Kind: space.KindBytes, Value: []byte{0}, Lease: pruneLease}
 	if !q.Announce {
-		if result, err = m.prune(ctx, q.Reader); err != nil {
+		if result, err = m.prune(ctx, q); err != nil {
 			return result, err
 		}
 		op = space.Op{Code: space.OpDeleteRow}
@@ -60,4 +61,65 @@ func (m *Manager) pruneAnnounced(ctx context.Context, reader *cluster.Reader) (b
 	id, key := m.pruneMarker(reader)
 	entries, err := readEntries(ctx, m.router, id, [][]byte{key})
 	return err == nil && entries[0].Version != 0, err
+}
+
+// refuseCascade fails if deleting the rows with these keys would delete or change a row that has an entry. It is a
+// breadth-first search along the foreign keys, through the rows that have none.
+func (v *verifier) refuseCascade(ctx context.Context, keys [][]byte) error {
+	cascader, ok := v.db.Source.(source.Cascader)
+	if !ok {
+		return nil
+	}
+	type row struct {
+		table int
+		key   string
+	}
+	seen := map[row]bool{}
+	for level := map[int][][]byte{v.table: keys}; len(level) > 0; {
+		next := map[int][][]byte{}
+		for _, table := range slices.Sorted(maps.Keys(level)) {
+			for chunk := range slices.Chunk(level[table], verifyKeys) {
+				found, err := cascader.Referrers(ctx, table, chunk)
+				if err == nil {
+					err = v.refuseEntries(ctx, found)
+				}
+				if err != nil {
+					return err
+				}
+				for _, r := range found {
+					if id := (row{r.Table, string(r.Key)}); r.Deleted && !seen[id] {
+						next[r.Table], seen[id] = append(next[r.Table], r.Key), true
+					}
+				}
+			}
+		}
+		level = next
+	}
+	return nil
+}
+
+// refuseEntries fails if one of the rows has an entry.
+func (v *verifier) refuseEntries(ctx context.Context, rows []source.Referrer) error {
+	byTable := map[int][][]byte{}
+	for _, r := range rows {
+		byTable[r.Table] = append(byTable[r.Table], r.Key)
+	}
+	for _, table := range slices.Sorted(maps.Keys(byTable)) {
+		def, _ := v.router.State().Space(v.db.tables[table].Space)
+		for keys := range slices.Chunk(byTable[table], verifyKeys) {
+			entries, err := readEntries(ctx, v.router, def.ID, keys)
+			if err != nil {
+				return err
+			}
+			if at := slices.IndexFunc(entries, func(e space.Entry) bool { return e.Version != 0 }); at >= 0 {
+				return &space.Error{
+					Code: space.CodeConflict,
+					Detail: fmt.Sprintf("deleting its rows without an entry would cascade to entry %.64q of space %s; the tables have got the entries, "+
+						"but not all of those rows are deleted", keys[at], def.Name),
+					Hint: "write entries for the rows that must stay and repeat, or accept the cascade with --force",
+				}
+			}
+		}
+	}
+	return nil
 }

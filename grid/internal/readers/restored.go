@@ -96,8 +96,8 @@ func (m *Manager) named(name string) (*cluster.Reader, error) {
 }
 
 // prune answers source.DoPrune.
-func (m *Manager) prune(ctx context.Context, name string) (result source.Pruned, err error) {
-	err = m.eachTable(ctx, name, func(v *verifier, t *source.Table) error {
+func (m *Manager) prune(ctx context.Context, q *Request) (result source.Pruned, err error) {
+	err = m.eachTable(ctx, q.Reader, func(v *verifier, t *source.Table) error {
 		if t.Owner != source.OwnerGrid {
 			return nil
 		}
@@ -106,6 +106,11 @@ func (m *Manager) prune(ctx context.Context, name string) (result source.Pruned,
 			return nil
 		}
 		v.onMissing = func(ctx context.Context, keys [][]byte) error {
+			if q.KeepEntries {
+				if err := v.refuseCascade(ctx, keys); err != nil {
+					return err
+				}
+			}
 			n, err := v.deleteRows(ctx, keys)
 			result.Rows += n
 			return err

@@ -51,9 +51,16 @@ func AwaitCatchUp(ctx context.Context, g *grid.Grid, name string) error {
 	return nil
 }
 
-// ResumeReader resumes a reader of a restored grid, and blocks until it is up to date. keep is the side that wins where the tables
-// that the grid owns differ from their spaces. If it is empty, those tables catch up, and the call fails if they are newer.
-func ResumeReader(ctx context.Context, g *grid.Grid, name string, keep source.Owner) (pruned source.Pruned, err error) {
+// Side says what wins where the tables that the grid owns differ from their spaces.
+type Side struct {
+	// Keep may be empty. Those tables then catch up, which fails if they are newer.
+	Keep source.Owner
+	// Cascade lets the deletes of rows without an entry reach the rows of entries. Otherwise keeping the grid fails there.
+	Cascade bool
+}
+
+// ResumeReader resumes a reader of a restored grid, and blocks until it is up to date.
+func ResumeReader(ctx context.Context, g *grid.Grid, name string, side Side) (pruned source.Pruned, err error) {
 	if err := engine.Router(g).Agree(ctx); err != nil {
 		return pruned, err
 	}
@@ -64,10 +71,10 @@ func ResumeReader(ctx context.Context, g *grid.Grid, name string, keep source.Ow
 		return pruned, &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no reader %q", name), Hint: "spacegrid reader status lists the readers"}
 	case readers[at].Sink == 0:
 		_, err = askReader(ctx, g, source.DoResume, name)
-	case keep == source.OwnerDatabase:
+	case side.Keep == source.OwnerDatabase:
 		err = keepDatabase(ctx, g, &readers[at])
-	case keep == source.OwnerGrid:
-		pruned, err = keepGrid(ctx, g, name)
+	case side.Keep == source.OwnerGrid:
+		pruned, err = keepGrid(ctx, g, name, side)
 	default:
 		if err = resumeSink(ctx, g, name); err == nil {
 			err = source.CheckMissed(ctx, g.FlushSink, name)
@@ -99,7 +106,7 @@ func keepDatabase(ctx context.Context, g *grid.Grid, r *cluster.Reader) error {
 	return resumeSink(ctx, g, r.Name)
 }
 
-func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pruned, err error) {
+func keepGrid(ctx context.Context, g *grid.Grid, name string, side Side) (pruned source.Pruned, err error) {
 	if err := announcePrune(ctx, g, name); err != nil {
 		return pruned, err
 	}
@@ -111,7 +118,7 @@ func keepGrid(ctx context.Context, g *grid.Grid, name string) (pruned source.Pru
 	if err != nil {
 		return pruned, err
 	}
-	answer, err := askReader(ctx, g, source.DoPrune, name)
+	answer, err := ask(ctx, g, source.ResumeRequest{Do: source.DoPrune, Reader: name, KeepEntries: !side.Cascade})
 	if err != nil {
 		return pruned, err
 	}
@@ -133,16 +140,16 @@ func announcePrune(ctx context.Context, g *grid.Grid, name string) error {
 	if engine.Router(g).State().Level < space.LevelSharedTables {
 		return nil
 	}
-	request, err := json.Marshal(source.ResumeRequest{Do: source.DoPrune, Reader: name, Announce: true})
-	if err != nil {
-		return fmt.Errorf("ask about a reader: %w", err)
-	}
-	_, err = operate(ctx, g, request)
+	_, err := ask(ctx, g, source.ResumeRequest{Do: source.DoPrune, Reader: name, Announce: true})
 	return err
 }
 
 func askReader(ctx context.Context, g *grid.Grid, do, name string) ([]byte, error) {
-	request, err := json.Marshal(source.ResumeRequest{Do: do, Reader: name})
+	return ask(ctx, g, source.ResumeRequest{Do: do, Reader: name})
+}
+
+func ask(ctx context.Context, g *grid.Grid, q source.ResumeRequest) ([]byte, error) {
+	request, err := json.Marshal(q)
 	if err != nil {
 		return nil, fmt.Errorf("ask about a reader: %w", err)
 	}

@@ -1,5 +1,7 @@
 package source
 
+import "context"
+
 // The verbs of a ResumeRequest.
 const (
 	DoResume = "reader-resume" // lets a reader without a sink go on
@@ -14,6 +16,8 @@ type ResumeRequest struct {
 	// Announce, from space.LevelSharedTables on, makes DoPrune only record that it will follow. Until then, following
 	// gives no entries to the rows that it is to delete.
 	Announce bool `json:"announce,omitempty"`
+	// KeepEntries makes DoPrune fail instead of deleting a row whose foreign keys would delete or change an entry's row.
+	KeepEntries bool `json:"keep_entries,omitempty"`
 }
 
 // Pruned is the answer to DoPrune.
@@ -21,4 +25,19 @@ type Pruned struct {
 	Rows int64 `json:"rows"`
 	// Skipped names the tables that are loaded on a miss, whose rows need no entry.
 	Skipped []string `json:"skipped,omitempty"`
+}
+
+// Referrer is a row that a foreign key changes when another row is deleted.
+type Referrer struct {
+	Table int
+	Key   []byte
+	// Deleted says that it is deleted too. Otherwise it loses its reference.
+	Deleted bool
+}
+
+// Cascader is a Source that knows the foreign keys between its tables.
+type Cascader interface {
+	// Referrers returns the rows of tables that the grid writes which refer directly to the rows with the given keys, through
+	// a foreign key with an action on delete. It blocks for a query of each such foreign key.
+	Referrers(ctx context.Context, table int, keys [][]byte) ([]Referrer, error)
 }

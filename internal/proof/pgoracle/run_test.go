@@ -261,6 +261,9 @@ func (r *run) coldStart(round Round) {
 	if round.KeepGrid {
 		r.notef("       reader resume --keep grid")
 		failure := r.command(r.Context(), "reader", "resume", name, "--keep", "grid", "--yes")
+		if strings.Contains(failure, "would cascade to entry") { // as the lost delete has done in the copy
+			failure = r.command(r.Context(), "reader", "resume", name, "--keep", "grid", "--yes", "--force")
+		}
 		switch onMiss := slices.ContainsFunc(r.gen.Tables, func(t *Table) bool { return t.OnMiss }); {
 		case failure == "":
 			r.gen.Expected.AnyLetters, r.gen.Expected.Precision = true, Resynced

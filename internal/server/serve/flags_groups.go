@@ -20,11 +20,11 @@ func (f *groupsFlag) Set(text string) error {
 		*f.groups, f.policy = groups, text
 		return nil
 	}
-	groups, err := strconv.Atoi(text)
+	groups, err := strconv.ParseInt(text, 0, 0) // as other flags read a number
 	if err != nil {
 		return errors.New("write a number, fewest, prefer-one or auto")
 	}
-	*f.groups, f.policy = groups, ""
+	*f.groups, f.policy = int(groups), ""
 	return nil
 }
 

@@ -214,6 +214,10 @@ func setValue(f *pflag.Flag, text string) (string, error) {
 			return "", err
 		}
 		text = strconv.Itoa(n)
+	case "groups": // a number or a name
+		if n, err := yamlfile.Int(text); err == nil {
+			text = strconv.Itoa(n)
+		}
 	}
 	err := f.Value.Set(text)
 	if placeholder, _ := pflag.UnquoteUsage(f); err != nil && (placeholder == "duration" || f.Value.Type() == "duration") {
