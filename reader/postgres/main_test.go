@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -24,11 +25,16 @@ const patience = time.Minute
 
 // The synchronous standby never connects, so a session that asks for it hangs in its commit.
 var shared = postgrestest.Shared{Settings: []string{
-	"wal_level = logical", "fsync = off", "max_replication_slots = 40", "autovacuum = off",
+	"wal_level = logical", "fsync = off", "max_replication_slots = 40", "max_wal_senders = 40", "max_connections = 250", "autovacuum = off",
 	"synchronous_standby_names = 'absent'", "synchronous_commit = local",
 }}
 
+// TestMain runs four tests at a time, unless -parallel says otherwise. They mostly wait, and more could use up the
+// connections of their server.
 func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
 	code := m.Run()
 	if err := shared.Close(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
