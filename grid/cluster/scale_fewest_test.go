@@ -142,7 +142,8 @@ func TestMemorySplitsAndMergesGroups(t *testing.T) {
 		g.has("d")
 
 		r := g.nodes["a"].Router()
-		for ; g.written > 15; g.written-- {
+		// A partition's weight includes about one deleted entry, which at this size is most of the room below the mark.
+		for ; g.written > 4; g.written-- {
 			key := ballastKey(r, g.written-1)
 			one(t, r, key, space.Op{Code: space.OpTake, Space: defaultSpace(t, r), Key: []byte(key)})
 		}
