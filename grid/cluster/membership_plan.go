@@ -58,7 +58,8 @@ func (p *groupPlanner) round(ctx context.Context, s *State, now time.Time) error
 	if err := p.n.DecideOrFail(ctx, &control.PlanGroups{Groups: next, Version: s.Version}); err != nil {
 		return err
 	}
-	if p.direction = 0; next > want {
+	p.direction = 0
+	if next > want {
 		p.n.Log.Info("the data is spread over more groups, because a member needs half of its memory", "groups", next)
 	} else {
 		p.n.Log.Info("groups are merged, because every member stays below a third of its memory", "groups", next)

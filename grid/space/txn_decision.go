@@ -5,8 +5,8 @@ package space
 // records an outcome for the participants in other groups.
 //
 // The Value of that OpPrepare lists those participants, and then earlier transactions of the same home that have
-// finished everywhere. Their records are dropped, which saves each of them a command. Whoever asks for such a
-// transaction later is told to abort, and has nothing left to abort.
+// finished everywhere. Their outcome records are dropped with this command (piggybacking), which saves one each. A later
+// OpDecide for one of them gets "abort" (presumed abort). That is harmless, since no participant is still prepared.
 
 // decision is the Value of the OpPrepare of a commit.
 type decision struct {

@@ -28,7 +28,8 @@ func Adopted(have, want *space.Definition, level space.Level) *space.Definition 
 	for _, x := range want.Indexes {
 		if !slices.ContainsFunc(have.Indexes, func(y space.Index) bool { return slices.Equal(x.Fields, y.Fields) && (y.Ordered || !x.Ordered) }) {
 			adopt(func(def *space.Definition) {
-				if x.Fields = slices.Clone(x.Fields); slices.ContainsFunc(def.Indexes, func(y space.Index) bool { return y.Name == x.Name }) {
+				x.Fields = slices.Clone(x.Fields)
+				if slices.ContainsFunc(def.Indexes, func(y space.Index) bool { return y.Name == x.Name }) {
 					x.Name += "_table"
 				}
 				def.Indexes = append(def.Indexes, x)

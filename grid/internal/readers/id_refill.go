@@ -122,7 +122,8 @@ func (x *idRefill) draw(ctx context.Context, last **idReserve) (more bool, err e
 		r.aim(size, &sequence)
 		return discarded || before.Sequence != "" && (r.Target != before.Target || r.Given != before.Given)
 	})
-	if x.absent = errors.Is(failed, source.ErrNoIDs); x.absent {
+	x.absent = errors.Is(failed, source.ErrNoIDs)
+	if x.absent {
 		x.checked, *last = time.Now(), newIDReserve()
 		return false, nil
 	}
