@@ -40,8 +40,8 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 				Hint: "finish the upgrade: see spacegrid upgrade status",
 			}
 		},
-		Traces:  func() bool { return r.State().Level >= space.LevelOperations },
-		Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
+		Traces: func() bool { return r.State().Level >= space.LevelOperations },
+		Agree:  r.Agree, Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
 		Errors: dispatch.Errors{
 			Unavailable: rpc.ErrUnavailable, Indeterminate: rpc.ErrIndeterminate, UnknownHandler: rpc.ErrUnknownHandler, Closed: rpc.ErrRouterClosed,
 			Refusal:       func(code, message string) error { return CallerError(&rpc.HandlerError{Code: code, Message: message}) },

@@ -38,6 +38,8 @@ type Config struct {
 	Members func() []Address
 	// Ready returns nil if the grid's level allows services. It blocks only if that is in doubt.
 	Ready func(context.Context) error
+	// Agree blocks until Members is up to date with what the grid has decided, or ctx ends. Only a member calls it.
+	Agree func(context.Context) error
 	// Refresh tries to update what Members returns. Only a client calls it.
 	Refresh func(context.Context) error
 	// Pool has the connections to members, on which requests have the kind Kind. The dispatcher closes it.

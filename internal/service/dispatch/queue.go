@@ -37,16 +37,34 @@ func (d *Dispatcher) admit(ctx context.Context, c *call) Reply {
 		if method {
 			return failure(statusInvalid, "the call has no key, but %s of unit %s is a method: pass the key that selects its partition, or set its field in the request", service, c.unit)
 		}
-		d.awaitPeers(ctx)
-		switch u = d.knownUnit(c); {
+		var err error
+		switch u, err = d.findAtPeers(ctx, c); {
 		case u != nil:
 		case expected || ctx.Err() != nil:
 			return failure(statusDeclined, "unit %s is not deployed yet", c.unit)
+		case err != nil:
+			return failure(statusDeclined, "this member cannot tell which instances unit %s has, so the call was not run: %v", c.unit, err)
 		default:
 			return failure(statusUnknown, "no instance has a service %q of unit %q (a call of a method needs a key)", service, c.unit)
 		}
 	}
 	return d.dispatch(ctx, u, c)
+}
+
+// findAtPeers is knownUnit after the other members have made their offers. A member that is starting or cut off may not
+// know all of them, so it returns an error instead of nil unless its list of members is up to date.
+func (d *Dispatcher) findAtPeers(ctx context.Context, c *call) (*unit, error) {
+	d.awaitPeers(ctx)
+	if u := d.knownUnit(c); u != nil {
+		return u, nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, silentAfter)
+	defer cancel()
+	if err := d.cfg.Agree(bounded); err != nil {
+		return nil, err
+	}
+	d.awaitPeers(ctx)
+	return d.knownUnit(c), nil
 }
 
 // knownUnit returns the unit of a call if some instance has its handler, or had it a moment ago.

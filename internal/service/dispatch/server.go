@@ -45,6 +45,8 @@ func (d *Dispatcher) answer(ctx context.Context, request []byte, send func([]byt
 	case k == kindHandlersHere:
 		return replyJSON(d.handlersHere(ctx))
 	case s != nil:
+	case (k == kindHandlers || k == kindStop) && len(d.cfg.Members()) == 0:
+		return failure(statusDeclined, "this member does not know the other members yet")
 	case k == kindHandlers:
 		return d.gatherHandlers(ctx)
 	case k == kindKey:

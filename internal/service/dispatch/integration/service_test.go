@@ -577,3 +577,18 @@ func TestAUnitCanBeReplaced(t *testing.T) {
 		must(0, s.unit("new").Deploy(ctx, g))
 	})
 }
+
+// TestAMemberThatIsCutOffDeclines: it does not report the services of the others as unknown, so the client asks them.
+func TestAMemberThatIsCutOffDeclines(t *testing.T) {
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		g, s := c.Dial(), &shop{}
+		s.onMembers(t, c, 1, 2)
+		c.Split(0)
+		for range 12 {
+			time.Sleep(500 * time.Millisecond)
+			if _, err := once.Call(t.Context(), g, ask{}); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
