@@ -185,6 +185,11 @@ func (a *app) withReader(c *cobra.Command, name string, fn func(context.Context,
 	for {
 		select {
 		case err := <-done:
+			if ctx.Err() != nil && watch.trouble != "" && errors.Is(err, grid.ErrUnavailable) { // the grid itself has answered
+				watch.end()
+				a.Notef("error: the time is up, and reader %s is still waiting: %s", name, cli.Printable(watch.trouble))
+				return cli.Exit(cli.ExitUnavailable)
+			}
 			return err
 		case <-ticker.C:
 			if all, err := readersNamed(ctx, g, name); err == nil { // fn reports what is wrong

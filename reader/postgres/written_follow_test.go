@@ -179,6 +179,9 @@ func TestFollowingTellsOwnWrites(t *testing.T) {
 	o.wantAbsent("2", "4")
 	o.wantEntry("1", `{"id": 1, "n": -1}`)
 	o.wantEntry("3", `{"id": 3, "n": 3}`)
+	if c := o.verify(); c.Extra+c.Different != 0 || c.Missing != 1 {
+		t.Errorf("only the expired entry differs from its row: %+v", c)
+	}
 	o.remove()
 }
 

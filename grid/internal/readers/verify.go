@@ -247,7 +247,7 @@ func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState
 		if err != nil {
 			return nil, err
 		}
-		rows, err := v.db.lookUp(ctx, v.table, keys)
+		rows, err := v.rowsOf(ctx, keys, entries)
 		if err != nil {
 			return nil, err
 		}
@@ -271,6 +271,33 @@ func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState
 		}
 	}
 	return states, nil
+}
+
+// rowsOf returns the values of the rows of some keys. In a table that the grid owns, a write may take an entry outside the
+// table's condition, and the entry stays. So the rows of entries are read without that condition.
+func (v *verifier) rowsOf(ctx context.Context, keys [][]byte, entries []space.Entry) (map[string][]byte, error) {
+	rows, err := v.db.lookUp(ctx, v.table, keys)
+	rereader, rereads := v.db.Source.(source.Rereader)
+	if err != nil || !rereads || v.db.tables[v.table].Owner != source.OwnerGrid {
+		return rows, err
+	}
+	var unmatched [][]byte
+	for i, key := range keys {
+		if _, found := rows[string(key)]; !found && entries[i].Version != 0 {
+			unmatched = append(unmatched, key)
+		}
+	}
+	if unmatched == nil {
+		return rows, nil
+	}
+	outside, err := rereader.Reread(ctx, v.reader.Name, v.table, v.id, unmatched)
+	if err != nil {
+		return nil, err
+	}
+	for key, row := range outside.Rows {
+		rows[key] = row.Value
+	}
+	return rows, nil
 }
 
 // differences returns the columns in which each pair differs. What clients have written is compared by
