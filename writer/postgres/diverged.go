@@ -73,7 +73,7 @@ func (d *divergences) warnings() (all []string) {
 		if key != "" {
 			key = fmt.Sprintf(", first for entry %q", key)
 		}
-		all = append(all, fmt.Sprintf("a trigger of table %s has skipped the %s of a row%s, so the table differs from its space (reader verify finds such rows)",
+		all = append(all, fmt.Sprintf("a trigger of table %s has skipped the %s of a row%s, so that write is not in the table (reader verify finds the entries that still differ)",
 			w.table, w.statement, key))
 	}
 	for table, n := range d.cascaded {

@@ -332,7 +332,7 @@ func (o *orderedSession) recordJobs(txns []*transaction) error {
 
 // jobOf returns the job of a rejected transaction, with its net effect on each entry.
 func jobOf(t *transaction) *rejected.Job {
-	job := &rejected.Job{Reason: reasonOf(t.conflict), At: time.Now()}
+	job := &rejected.Job{Reason: withoutLetterAdvice(reasonOf(t.conflict)), At: time.Now()}
 	at := map[entryID]int{}
 	for i := range t.all {
 		s := &t.all[i]
@@ -349,4 +349,13 @@ func jobOf(t *transaction) *rejected.Job {
 		}
 	}
 	return job
+}
+
+// withoutLetterAdvice cuts off the closing parenthesis of a reason if it says what to do with a dead letter, since a rejected
+// transaction has none.
+func withoutLetterAdvice(reason string) string {
+	if at := strings.LastIndex(reason, " ("); at >= 0 && strings.HasSuffix(reason, ")") && strings.Contains(reason[at:], " the letter") {
+		return reason[:at]
+	}
+	return reason
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -52,12 +53,27 @@ func (j *Job) Encode() []byte {
 	b = msgp.AppendString(msgp.AppendString(b, "reason"), strings.ToValidUTF8(j.Reason[:min(len(j.Reason), maxReasonBytes)], "\ufffd"))
 	b = msgp.AppendArrayHeader(msgp.AppendString(b, "writes"), len(j.Writes))
 	for _, w := range j.Writes {
-		b = msgp.AppendBytes(msgp.AppendString(msgp.AppendMapHeader(b, 4), "key"), w.Key)
+		b = appendKey(msgp.AppendString(msgp.AppendMapHeader(b, 4), "key"), w.Key)
 		b = appendFields(msgp.AppendString(b, "after"), w.After)
 		b = msgp.AppendString(msgp.AppendString(b, "space"), w.Space)
 		b = appendFields(msgp.AppendString(b, "before"), w.Before)
 	}
 	return msgp.AppendBool(msgp.AppendString(b, "incomplete"), j.Incomplete)
+}
+
+// appendKey appends a key as a text if it is one, so that people can read it.
+func appendKey(b, key []byte) []byte {
+	if utf8.Valid(key) {
+		return msgp.AppendString(b, key)
+	}
+	return msgp.AppendBytes(b, key)
+}
+
+func readKey(b []byte) (key, rest []byte, err error) {
+	if msgp.KindOf(b) == msgp.Bytes {
+		return msgp.ReadBytes(b)
+	}
+	return msgp.ReadString(b)
 }
 
 // appendFields appends a value as a map, or as bytes if it is nested too deeply to be part of a job.
@@ -93,7 +109,7 @@ func Decode(value []byte) (*Job, error) {
 	j := &Job{Reason: string(reason), At: at, Incomplete: incomplete}
 	for err = errors.Join(err, badReason, badTime, badFlag); err == nil && n > 0; n-- {
 		name, _, badName := msgp.ReadString(field(rest, "space"))
-		key, _, badKey := msgp.ReadBytes(field(rest, "key"))
+		key, _, badKey := readKey(field(rest, "key"))
 		j.Writes = append(j.Writes, Write{string(name), key, fieldsOf(field(rest, "before")), fieldsOf(field(rest, "after"))})
 		rest, err = msgp.Skip(rest)
 		err = errors.Join(err, badName, badKey)
