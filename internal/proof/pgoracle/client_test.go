@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
 
 const (
@@ -187,4 +188,28 @@ func (c *client) letters() ([]grid.DeadLetter, error) {
 
 func (c *client) keyOf(l *grid.DeadLetter) Key {
 	return Key{strings.TrimPrefix(l.Space, c.Space("")), string(l.Key)}
+}
+
+// takeJobs removes the jobs of rejected transactions, and adds their reasons to jobs.
+func (c *client) takeJobs(jobs map[Key]string) error {
+	for _, t := range c.Tables {
+		queue := rejected.Queue(c.Space(t.Name)).Name
+		for {
+			entries, err := c.g.TakeMatch(c.ctx, queue, grid.Template{}, grid.TakeOptions{})
+			if errors.Is(err, grid.ErrNotFound) || err == nil && len(entries) == 0 {
+				break
+			}
+			if err != nil {
+				return err
+			}
+			job, err := rejected.Decode(entries[0].Value)
+			if err != nil {
+				return err
+			}
+			for _, w := range job.Writes {
+				jobs[Key{strings.TrimPrefix(w.Space, c.Space("")), string(w.Key)}] = job.Reason
+			}
+		}
+	}
+	return nil
 }

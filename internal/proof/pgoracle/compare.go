@@ -38,6 +38,8 @@ type Observed struct {
 	// Flush and Wait are the errors of those commands, or empty.
 	Flush, Wait string
 	Letters     map[Key]string // their reasons
+	// Jobs has the reasons of the rejected transactions of shared tables, under the keys that they wrote.
+	Jobs map[Key]string
 	// Rows and Reference also have the tables without a space, with the count of each row.
 	Entries, Rows, Reference Rows
 	// LookedUp says that all keys were read, so that tables which load on a miss have all entries.
@@ -49,7 +51,7 @@ func (g *Generator) Compare(o *Observed) []string {
 	e := &g.Expected
 	found := slices.Concat(e.checkCommands(o), e.checkLetters(o), g.checkEntries(o))
 	precision := e.Precision
-	if e.Doubtful != nil && e.Doubtful.held(o) == 0 || e.AnyLetters && precision == Resynced && len(o.Letters) > 0 {
+	if e.Doubtful != nil && e.Doubtful.held(o) == 0 || e.AnyLetters && precision == Resynced && len(o.Letters)+len(o.Jobs) > 0 {
 		precision, found = Unknown, append(found, g.checkWritten(e.Doubtful, o)...)
 	}
 	for _, k := range SortedKeys(o.Rows, o.Reference) {
@@ -91,18 +93,18 @@ func (e *Expected) checkLetters(o *Observed) (found []string) {
 	if held := e.Doubtful.held(o); held > 0 && held < len(e.Doubtful) {
 		found = append(found, fmt.Sprintf("only a part of this transaction is rejected: %s", e.Doubtful))
 	}
-	for _, k := range SortedKeys(o.Letters) {
+	for _, k := range SortedKeys(o.Letters, o.Jobs) {
 		if !e.AnyLetters && !e.Doubtful.writes(k) && !slices.ContainsFunc(e.Rejected, func(t Transaction) bool { return t.writes(k) }) {
-			found = append(found, fmt.Sprintf("%s has a dead letter, although SQL commits its writes: %s", k, o.Letters[k]))
+			found = append(found, fmt.Sprintf("%s has a dead letter or a job, although SQL commits its writes: %s", k, o.Letters[k]+o.Jobs[k]))
 		}
 	}
 	return found
 }
 
-// held counts the writes whose keys have dead letters.
+// held counts the writes whose keys have dead letters or jobs.
 func (t Transaction) held(o *Observed) (n int) {
 	for _, w := range t {
-		if o.Letters[w.Key] != "" {
+		if o.Letters[w.Key]+o.Jobs[w.Key] != "" {
 			n++
 		}
 	}

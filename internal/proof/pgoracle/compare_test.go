@@ -50,6 +50,7 @@ func TestSchemasHaveEveryFeature(t *testing.T) {
 	for _, feature := range []string{
 		"DEFAULT 100", "AS IDENTITY", "STORED", "EXTERNAL", "BEFORE INSERT", "AFTER INSERT", "DOMAIN", "ENUM", "COLLATION", "FOR SELECT", "FOR UPDATE", "GRANT SELECT (",
 		"PARTITION OF", "SET NULL", "DEFERRED", "WHERE code", "where:", "on-miss", "expire]", "[all]", "enforce: true",
+		"follow: true", "owner: shared",
 	} {
 		if !strings.Contains(all.String(), feature) {
 			t.Errorf("no schema has %s", feature)

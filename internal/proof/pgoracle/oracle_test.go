@@ -20,12 +20,16 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/delay"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 const (
 	patience = time.Minute
-	dsnEnv   = "ORACLE_DSN"
+	// The variables with the connection strings. The second leads through a proxy that adds distance to each round trip.
+	dsnEnv, distantEnv = "ORACLE_DSN", "ORACLE_DISTANT_DSN"
+	distance           = 5 * time.Millisecond
 )
 
 var (
@@ -34,7 +38,9 @@ var (
 	transactions = flag.Int("oracle.transactions", 100, "how many transactions each schema gets")
 	grids        = flag.Int("oracle.grids", 1, "how many grids of each shape run side by side, as far as -parallel allows")
 
-	postgres = postgrestest.Shared{Settings: []string{"fsync = off", "synchronous_commit = off", "full_page_writes = off", "jit = off", "max_connections = 200"}}
+	postgres = postgrestest.Shared{Settings: []string{
+		"fsync = off", "synchronous_commit = off", "full_page_writes = off", "jit = off", "max_connections = 200", "wal_level = logical",
+	}}
 	makeRole sync.Once
 )
 
@@ -80,20 +86,27 @@ type stand struct {
 	members *lab.Lab
 	g       *grid.Grid
 	conn    *pgx.Conn
+	server  *pgtest.Server
 }
 
 func newStand(t *testing.T, members, groups int) *stand {
-	dsn := postgres.Server(t).NewDatabase(t)
+	server := postgres.Server(t)
+	dsn := server.NewDatabase(t)
 	conn, err := pgx.Connect(t.Context(), dsn)
 	labtest.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
-	makeRole.Do(func() { _, err = conn.Exec(t.Context(), "CREATE ROLE "+Role+" LOGIN") })
+	makeRole.Do(func() { _, err = conn.Exec(t.Context(), "CREATE ROLE "+Role+" LOGIN REPLICATION") })
 	labtest.Must(t, err)
 	_, err = conn.Exec(t.Context(), fmt.Sprintf("GRANT CREATE ON DATABASE %s TO %s", conn.Config().Database, Role))
 	labtest.Must(t, err)
-	s := &stand{conn: conn, members: labtest.Open(t, lab.Config{
+	proxy, err := delay.NewProxy(t.Context(), server.Address(), distance)
+	labtest.Must(t, err)
+	t.Cleanup(proxy.Close)
+	near := strings.Replace(dsn, "user=postgres", "user="+Role, 1)
+	_, port, _ := strings.Cut(proxy.Addr(), ":")
+	s := &stand{conn: conn, server: server, members: labtest.Open(t, lab.Config{
 		Members: members, Groups: groups, DiskBytes: -1, Flags: []string{"--partitions", "6"},
-		Env: []string{dsnEnv + "=" + strings.Replace(dsn, "user=postgres", "user="+Role, 1)},
+		Env: []string{dsnEnv + "=" + near, distantEnv + "=" + near + " host=127.0.0.1 port=" + port},
 	})}
 	s.start(t)
 	t.Cleanup(func() { _ = s.g.Close() }) // the members may be gone

@@ -38,7 +38,47 @@ func (db *database) create() error {
 			return err
 		}
 	}
-	return db.exec("PREPARE snapshot AS " + db.SnapshotQuery())
+	return db.exec(db.publish() + "PREPARE snapshot AS " + db.SnapshotQuery())
+}
+
+// publish returns the statements that make the reader's publication, which the Role cannot.
+func (db *database) publish() string {
+	if !db.Follow {
+		return ""
+	}
+	var tables []string
+	for _, t := range db.Tables {
+		tables = append(tables, db.Name()+"."+t.Name)
+	}
+	options := "publish_via_partition_root = true"
+	if db.conn.PgConn().ParameterStatus("server_version") >= "18" {
+		options += ", publish_generated_columns = stored"
+	}
+	return fmt.Sprintf("DROP PUBLICATION IF EXISTS %[1]s; CREATE PUBLICATION %[1]s FOR TABLE %s WITH (%s);", db.Name(), strings.Join(tables, ", "), options)
+}
+
+// disconnect ends the grid's sessions.
+func (db *database) disconnect() error {
+	return db.exec("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND usename = '" + Role + "'")
+}
+
+// dropSlots fails if a slot is taken again before it is dropped.
+func (db *database) dropSlots() error {
+	return db.exec(`SELECT pg_terminate_backend(active_pid, 1000) FROM pg_replication_slots WHERE database = current_database();
+		SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()`)
+}
+
+// writeTables runs a transaction on the grid's tables, as another client. It reports whether they have taken it.
+func (db *database) writeTables(t Transaction) (bool, error) {
+	sql := "SET LOCAL search_path = " + db.Name() + ";"
+	for i := range t {
+		sql += db.SQL(&t[i]) + ";"
+	}
+	err := db.exec(sql)
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && (pg.Code[:2] == "23" || pg.Code == "40P01") {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func (db *database) drop() error {

@@ -21,6 +21,13 @@ const (
 	Crash      Event = "a crash"
 	// ColdStart starts the members without their logs. If the sink stops, the operator keeps one side.
 	ColdStart Event = "a cold start"
+	// OtherWriter runs transactions as SQL on the tables, and LostSlot does so after it has dropped the reader's slot. Both need Follow.
+	OtherWriter Event = "another writer"
+	LostSlot    Event = "a lost slot"
+	// Restore replaces the tables by a dump of them. SetBack does so with a dump from the start of the round, which loses its
+	// writes as a failover to a standby that is behind does.
+	Restore Event = "a dump and restore"
+	SetBack Event = "a database that is set back"
 )
 
 // Round is some transactions, an event, and a comparison.
@@ -57,10 +64,20 @@ func (g *Generator) NextRound(left int) Round {
 		r.Event = Crash
 	case n == 1:
 		r.Event = ColdStart
+	case n < 4 && g.Reader:
+		r.Event = Restore
+	case n < 6 && g.Reader:
+		r.Event = SetBack
 	case n < 55:
 		r.Event = g.favored
+	case n < 75 && g.Follow:
+		r.Event = OtherWriter
+	case n < 80 && g.Follow:
+		r.Event = LostSlot
 	}
 	switch {
+	case r.Event == Restore, r.Event == SetBack:
+		r.Paused, r.KeepGrid = false, g.percent(60) && len(g.expired) == 0
 	case r.Event == ColdStart && g.Reader:
 		r.Paused, r.KeepGrid = true, g.percent(60) && len(g.expired) == 0
 	case r.Event == ColdStart, r.Event == Migrate && !g.Reader:

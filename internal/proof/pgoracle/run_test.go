@@ -37,11 +37,17 @@ type run struct {
 	// story has everything that has happened, and counts how often each verdict and event has.
 	story  []string
 	counts map[string]int
+	// jobs has those that the round has led to, and dump the tables at its start if they are to be set back.
+	jobs map[Key]string
+	dump []byte
 }
 
 func (s *stand) runSchema(t *testing.T, schema *Schema) {
 	r := &run{T: t, stand: s, gen: NewGenerator(schema), db: &database{schema, t.Context(), s.conn}, app: &client{schema, t.Context(), s.g}, counts: map[string]int{}}
 	config := schema.Config("env:" + dsnEnv)
+	if schema.Distant {
+		config = schema.Config("env:" + distantEnv)
+	}
 	defer func() {
 		if t.Failed() {
 			t.Logf("to repeat: -oracle.seed=%d -oracle.schemas=1 -oracle.transactions=%d\n%s%s%s", schema.Seed, *transactions, schema.DDL, config, strings.Join(r.story, "\n"))
@@ -52,7 +58,7 @@ func (s *stand) runSchema(t *testing.T, schema *Schema) {
 	for r.see(); r.counts["transactions"] < *transactions; {
 		r.round(r.gen.NextRound(*transactions - r.counts["transactions"]))
 	}
-	r.gen.Expected = Expected{}
+	r.gen.Expected, r.jobs = Expected{}, map[Key]string{}
 	r.must(r.app.lookUp())
 	o := r.read()
 	o.LookedUp = true
@@ -103,6 +109,7 @@ func (r *run) detach() {
 	for _, t := range r.gen.Tables {
 		r.must(r.g.DropSpace(r.Context(), r.gen.Space(t.Name)))
 	}
+	r.dropSlots()
 	r.must(r.db.drop())
 }
 
@@ -119,6 +126,9 @@ func (r *run) pause(paused bool) {
 func (r *run) round(round Round) {
 	r.notef("-- %+v", round)
 	r.counts[string(round.Event)]++
+	if r.jobs = map[Key]string{}; round.Event == SetBack {
+		r.dump = r.dumpTables()
+	}
 	if round.Paused {
 		r.pause(true)
 	}
@@ -176,12 +186,16 @@ func (r *run) strike(round Round) {
 	case Migrate:
 		r.migrate(round)
 	case Disconnect:
-		r.must(r.db.exec("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND usename = '" + Role + "'"))
+		r.must(r.db.disconnect())
 	case Crash:
 		r.members.KillAll()
 		r.restart()
 	case ColdStart:
 		r.coldStart(round)
+	case OtherWriter, LostSlot:
+		r.writeBySQL(round)
+	case Restore, SetBack:
+		r.restore(round)
 	}
 }
 
@@ -254,10 +268,14 @@ func (r *run) coldStart(round Round) {
 	}
 	r.restart()
 	r.pause(false)
-	name := r.gen.Name()
-	if !strings.Contains(r.command(r.Context(), "pump", "flush", name), source.MissedChanges) {
-		return
+	if strings.Contains(r.command(r.Context(), "pump", "flush", r.gen.Name()), source.MissedChanges) {
+		r.chooseSide(round)
 	}
+}
+
+// chooseSide resumes a sink that has stopped.
+func (r *run) chooseSide(round Round) {
+	name := r.gen.Name()
 	if round.KeepGrid {
 		r.notef("       reader resume --keep grid")
 		failure := r.command(r.Context(), "reader", "resume", name, "--keep", "grid", "--yes")
@@ -290,7 +308,10 @@ func (r *run) settle() *Observed {
 }
 
 func (r *run) read() *Observed {
-	o := &Observed{Letters: map[Key]string{}}
+	o := &Observed{Letters: map[Key]string{}, Jobs: r.jobs}
+	if r.gen.Shared {
+		r.must(r.app.takeJobs(r.jobs))
+	}
 	var errs [3]error
 	o.Entries, errs[0] = r.app.entries(r.gen.Tables...)
 	o.Rows, errs[1] = r.db.rows(r.gen.Name())
@@ -317,7 +338,7 @@ func (r *run) compare(o *Observed) {
 	const shown = 8
 	r.counts["comparisons"]++
 	if found := r.gen.Compare(o); len(found) > 0 {
-		r.Fatalf("broken promises: %d\n%s\nflush: %q\nwait: %q\nletters: %q", len(found), strings.Join(found[:min(shown, len(found))], "\n"), o.Flush, o.Wait, o.Letters)
+		r.Fatalf("broken promises: %d\n%s\nflush: %q\nwait: %q\nletters: %q\njobs: %q", len(found), strings.Join(found[:min(shown, len(found))], "\n"), o.Flush, o.Wait, o.Letters, o.Jobs)
 	}
 }
 
@@ -337,7 +358,7 @@ func (r *run) conclude(round Round) {
 		o = r.correct(keys)
 	}
 	if len(keys) > 0 {
-		r.gen.Expected = Expected{Precision: Unknown}
+		r.gen.Expected, o.Jobs = Expected{Precision: Unknown}, nil
 		r.compare(o)
 	}
 	if len(keys) > 0 || e.Doubtful != nil || e.Precision != Exact {

@@ -78,6 +78,10 @@ type Settings struct {
 	// Reader has a reader own them. Otherwise a sink writes them, and nothing comes back.
 	Reader  bool
 	Enforce bool
+	// Follow gives the entries what other writers do. Shared also lets the database win, and makes jobs of what it rejects.
+	Follow, Shared bool
+	// Distant adds a delay between the grid and the database.
+	Distant bool
 }
 
 // Schema is the tables of one seed, as migrations have left them.
@@ -108,6 +112,9 @@ func DrawSchema(seed uint64) *Schema {
 		t.Columns = append(t.Columns, Column{parentColumn, Parent, t.Parent.keyType()})
 	}
 	s.DDL = s.ddl(r)
+	s.Follow, s.Distant = s.Reader && r.percent(45), r.percent(10)
+	// In a shared table, writing an entry that has not been loaded is a conflict.
+	s.Shared = s.Follow && r.percent(50) && !slices.ContainsFunc(s.Tables, func(t *Table) bool { return t.OnMiss })
 	return s
 }
 
@@ -169,10 +176,18 @@ func (s *Schema) Config(dsn string) string {
 		list = "tables"
 	}
 	var text strings.Builder
+	if s.Follow {
+		fmt.Fprintf(&text, "publication: %s\n", s.Name())
+	}
 	fmt.Fprintf(&text, "dsn: %s\n%s:\n", dsn, list)
 	for _, t := range s.Tables {
 		more := fmt.Sprintf("existing: true, delete_on: [%s]", strings.Join(t.DeleteOn, ", "))
-		if s.Reader {
+		switch {
+		case s.Shared:
+			more = fmt.Sprintf("owner: shared, enforce: %t", s.Enforce)
+		case s.Follow:
+			more = fmt.Sprintf("owner: grid, follow: true, enforce: %t", s.Enforce)
+		case s.Reader:
 			more = fmt.Sprintf("owner: grid, enforce: %t", s.Enforce)
 		}
 		if t.Where {
