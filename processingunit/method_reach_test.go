@@ -269,11 +269,13 @@ func TestLeasesInOtherPartitions(t *testing.T) {
 	})
 }
 
-// A retry after an unknown outcome gets the first response, whether the first attempt was a command of its group or a
-// transaction across groups, and although the retry's own run would take the other route.
+// A retry after an unknown outcome gets the first response, whether the first attempt was a command of its group, a commit
+// across groups or, after conflicts, a run of Transact, and although the retry's own run would take the other route.
 func TestARetryFindsEitherRoute(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		var spread atomic.Bool
+		var conflicts atomic.Int32 // the runs that are still to lose one
+		other := c.Dial()
 		c.Deploy(func() *processingunit.Unit {
 			u := processingunit.New("carts")
 			counters := processingunit.Space[counter](u, "counters")
@@ -281,13 +283,21 @@ func TestARetryFindsEitherRoute(t *testing.T) {
 				for i := 0; spread.Load() && i < 20; i++ {
 					r.Rest = append(r.Rest, fmt.Sprint("other", i))
 				}
-				return r.run(tx, counters)
+				n, err := r.run(tx, counters)
+				if err == nil && conflicts.Add(-1) >= 0 {
+					_, err = other.Change(t.Context(), "counters", []byte("other0"), grid.Add("n", 1))
+				}
+				return n, err
 			})
 			return u
 		})
 		ctx := t.Context()
-		for sequence, firstSpreads := range []bool{false, true} {
+		for sequence, first := range []struct {
+			spreads   bool
+			conflicts int32
+		}{{false, 0}, {true, 0}, {true, 3}} {
 			key := fmt.Sprint("cart", sequence)
+			conflicts.Store(first.conflicts)
 			leader := c.Member(c.Leader(key))
 			p := space.PartitionOf([]byte(key), leader.Partitions())
 			group := engine.Router(leader).State().Table[p]
@@ -298,7 +308,7 @@ func TestARetryFindsEitherRoute(t *testing.T) {
 				History: hello.History, Session: 7, Sequence: uint64(1 + sequence), Deadline: hello.Clock.Add(time.Minute),
 			}
 			for attempt := range 3 {
-				spread.Store(firstSpreads == (attempt == 0))
+				spread.Store(first.spreads == (attempt == 0))
 				call.Repeat = attempt > 0
 				reply := must(space.DecodeReply(must(leader.Node().Invoke(ctx, group, call))))
 				var n int
