@@ -34,6 +34,9 @@ func ThrottleProcess(ctx context.Context, pid int, quota float64) error {
 	return err
 }
 
+// ProcessorTime returns what the member's process has used. It needs Linux.
+func (m *Member) ProcessorTime() (time.Duration, error) { return processorTime(m.PID()) }
+
 // processorTime returns what a process has used. Linux counts it in hundredths of a second.
 func processorTime(pid int) (time.Duration, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
