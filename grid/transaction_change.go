@@ -45,6 +45,9 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	case !space.MatchesBoth(nil, op.Predicate, e.Kind, e.Value):
 		return Entry{}, ErrUnmet
 	}
+	if def, err = tx.withCurrentDefaults(def, e.Value, op.Mutations); err != nil {
+		return Entry{}, err
+	}
 	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(&op, err)
 	}

@@ -1,6 +1,11 @@
 package grid
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
 
 // In a table that the grid owns, a write that leaves out a column with a default keeps its value, or gets the default. Apply
 // does that for the commit. A transaction does the same for what it reads of its own writes.
@@ -31,4 +36,25 @@ func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	}
 	x.entry, x.written, x.present = own, true, true
 	return err
+}
+
+// withCurrentDefaults returns the definition for mutations of a value. A remote handle learns of a new default only after some
+// seconds, and would meanwhile add to an absent field as if it were zero. So it asks before it builds on one without a known default.
+func (tx *Tx) withCurrentDefaults(def *space.Definition, value []byte, ms []space.Mutation) (*space.Definition, error) {
+	s := tx.source.asGrid()
+	if def.Source.Number == 0 || s == nil || s.g.node != nil || !slices.ContainsFunc(ms, func(m space.Mutation) bool { return startsFromNothing(def, value, &m) }) {
+		return def, nil
+	}
+	if err := s.g.router.Agree(tx.ctx); err != nil {
+		return nil, err
+	}
+	return s.definition(def.Name)
+}
+
+// startsFromNothing reports whether a mutation builds on a field that neither the value nor the definition has.
+func startsFromNothing(def *space.Definition, value []byte, m *space.Mutation) bool {
+	if _, present := msgp.Field(value, m.Field); present || len(m.Path) == 0 && (m.Code == space.MutSet || m.Code == space.MutUnset) {
+		return false
+	}
+	return !slices.ContainsFunc(def.Source.Columns.List(), func(c space.Column) bool { return c.Field == m.Field && c.Rules&space.ColumnComputed != 0 })
 }
