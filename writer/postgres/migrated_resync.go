@@ -10,18 +10,18 @@ import (
 
 // writeResynced is write for the entries of one space in a resync. Like a batch, it follows the record of a migration, because
 // entries that have not been read again would put the old values back into a rewritten column. after is the old watermark.
-func (s *session) writeResynced(items []item, known places, after space.Seq) error {
+func (s *session) writeResynced(items []item, known places, after space.Seq, x *pass) error {
 	l := known[place{items[0].partition, items[0].change.Space}]
 	if l.existing == nil || !l.existing.ofReader {
 		return s.write(items, known)
 	}
 	o := &orderedSession{session: s, known: known, cascaded: map[*layout]int64{}}
-	var err error
-	if columns := o.migrationOf(&step{item: items[0], layout: l}).columns; len(columns) == 0 {
-		err = s.write(items, known)
-	} else {
-		err = o.writeMigrating(l, items, columns, after)
-	}
+	err := o.resyncNaming(l, items, x, func() error {
+		if columns := o.migrationOf(&step{item: items[0], layout: l}).columns; len(columns) > 0 {
+			return o.writeMigrating(l, items, columns, after)
+		}
+		return s.write(items, known)
+	})
 	if err != nil {
 		return err
 	}

@@ -30,7 +30,9 @@ type pass struct {
 }
 
 // leaves reports whether what was refused is left for a later pass.
-func (x *pass) leaves(err error) bool { return x.patient && ofOtherRows(err) }
+func (x *pass) leaves(err error) bool {
+	return x.patient && (ofOtherRows(err) || errors.Is(err, errWouldCascade))
+}
 
 // replace writes the definitions and the entries, and makes letters of those that the
 // database refuses.
@@ -167,8 +169,7 @@ func (r *resync) write(s *session, x *pass, known places) error {
 				page = page[n:] // dead letters of a space that is gone
 				continue
 			}
-			halvings := x.halvings
-			written, err := r.sift(s, page[:n], known, x, &halvings)
+			written, err := r.siftSpace(s, page[:n], known, x)
 			if err != nil {
 				return err
 			}
@@ -182,6 +183,30 @@ func (r *resync) write(s *session, x *pass, known places) error {
 	}
 }
 
+// siftSpace is sift for the entries of one space. Deletes that may cascade come last and apart, so that no write waits with them.
+func (r *resync) siftSpace(s *session, entries []staged, known places, x *pass) (written []string, err error) {
+	var first, last []staged
+	for _, e := range entries {
+		if e.change.Op == space.Removed && len(known[place{e.partition, e.change.Space}].traits.paths) > 0 {
+			last = append(last, e)
+		} else {
+			first = append(first, e)
+		}
+	}
+	for _, part := range [][]staged{first, last} {
+		if len(part) == 0 {
+			continue
+		}
+		halvings := x.halvings
+		more, err := r.sift(s, part, known, x, &halvings)
+		if err != nil {
+			return nil, err
+		}
+		written = append(written, more...)
+	}
+	return written, nil
+}
+
 // sift writes entries, in ever smaller parts where the database refuses one for good, and
 // makes letters of those that do not wait. It returns where those rest that are written:
 // what is refused stays put aside, and is refused again in the last pass, which keeps the
@@ -192,7 +217,7 @@ func (r *resync) sift(s *session, entries []staged, known places, x *pass, halvi
 	for i := range entries {
 		items[i], written = entries[i].item, append(written, entries[i].at)
 	}
-	err = s.within(func() error { return s.writeResynced(items, known, r.after) })
+	err = s.within(func() error { return s.writeResynced(items, known, r.after, x) })
 	if err == nil || !forGood(err) {
 		return written, err
 	}

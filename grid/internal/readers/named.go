@@ -51,6 +51,8 @@ type namedState struct {
 	row    source.Row
 	exists bool // the row
 	held   bool
+	// unread says that the entry is unknown: its key has a dead letter in a table that loads on a miss, so a read may fail.
+	unread bool
 	// written says that the row reflects all changes of the entry.
 	written bool
 }
@@ -179,14 +181,17 @@ func (t *ownedTable) readNamed(ctx context.Context, def *space.Definition, named
 	if err != nil {
 		return nil, err
 	}
-	entries, err := readEntries(ctx, t.router, def.ID, keys)
+	unread := func(key []byte) bool { return def.Source.OnMiss && found.Held[string(key)] }
+	entries, err := readEntries(ctx, t.router, def.ID, slices.DeleteFunc(slices.Clone(keys), unread))
 	if err != nil {
 		return nil, err
 	}
 	states := make([]namedState, len(keys))
 	for i, key := range keys {
 		s, p := &states[i], space.PartitionOf(key, len(histories))
-		s.NamedKey, s.entry, s.held = named[i], entries[i], found.Held[string(key)]
+		if s.NamedKey, s.held, s.unread = named[i], found.Held[string(key)], unread(key); !s.unread {
+			s.entry, entries = entries[0], entries[1:]
+		}
 		s.row, s.exists = found.Rows[string(key)]
 		s.entry.Key, s.written = key, found.Watermarks[p].History == histories[p] && found.Watermarks[p].Seq >= s.entry.Version
 	}
@@ -225,7 +230,7 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 		}
 		op := def.PatchOp(&s.entry, patches)
 		switch {
-		case s.entry.Version == 0:
+		case s.entry.Version == 0 && !s.unread:
 			op = def.PatchOp(&s.entry, nil) // it fails if a claim hides the entry
 		case s.held, s.exists && problemOf(&s.row) != nil:
 			found.stuck[table] = string(s.Key)
@@ -269,7 +274,7 @@ func (t *ownedTable) findUnwritten(ctx context.Context, states []namedState) (eq
 	var of []*namedState
 	for i := range states {
 		switch s := &states[i]; {
-		case s.entry.Version == 0:
+		case s.entry.Version == 0 && !s.unread:
 			equal = append(equal, s.NamedKey)
 		case !s.exists || s.held || problemOf(&s.row) != nil:
 		case s.fieldWithoutColumn() != "":

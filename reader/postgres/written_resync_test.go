@@ -1,0 +1,61 @@
+package postgres_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid"
+)
+
+// A resync has no order. Still, its deletes do not cascade through rows that have got other parents since, and entries get what
+// triggers make of its writes.
+func TestResyncLeavesEntriesAndRowsEqual(t *testing.T) {
+	t.Parallel()
+	const chains = 8
+	o := onSingle(t, fmt.Sprintf(`CREATE TABLE shows (id int PRIMARY KEY);
+		CREATE TABLE orders (id int PRIMARY KEY, show int REFERENCES shows ON DELETE CASCADE);
+		CREATE TABLE t (id int PRIMARY KEY, n int, rev int DEFAULT 0, "order" int REFERENCES orders ON DELETE CASCADE);
+		INSERT INTO shows SELECT generate_series(0, %[1]d);
+		INSERT INTO orders SELECT 10 + i, i FROM generate_series(1, %[1]d) i;
+		INSERT INTO t SELECT 20 + i, 0, 0, 10 + i FROM generate_series(1, %[1]d) i;
+		CREATE FUNCTION count_up() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.rev := OLD.rev + 1; RETURN NEW; END $$;
+		CREATE TRIGGER count_up BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION count_up()`, chains),
+		"{table: t, owner: grid}, {table: shows, owner: grid}, {table: orders, owner: grid}")
+	o.pause(true)
+	for i := 1; i <= chains; i++ {
+		_, err := o.g.Change(o.bounded(), "orders", fmt.Append(nil, 10+i), grid.Set("show", 0))
+		o.must(err)
+		o.delete("shows", fmt.Sprint(i))
+	}
+	o.sql("UPDATE t SET n = 5")
+	o.must(o.g.ResyncSink(o.bounded(), o.name))
+	o.pause(false)
+	o.converge()
+	o.wantRow("SELECT count(*) FROM t WHERE n = 0 AND rev = 2", fmt.Sprint(chains))
+}
+
+// A remote handle that has the definition from before a migration does not add to a field with a default as if it were zero.
+func TestRemoteTransactionKnowsANewDefault(t *testing.T) {
+	t.Parallel()
+	config := grid.Config{Listen: "127.0.0.1:0"}
+	configureOwned(&config)
+	g, err := grid.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = g.Close() }) // the test has judged it
+	o := newOwned(t, g, &ownedCase{name: "remote", schema: "CREATE TABLE t (id int PRIMARY KEY, n int)"})
+	remote, err := grid.Dial(o.bounded(), g.Node().Addr())
+	o.must(err)
+	defer func() { o.must(remote.Close()) }()
+	_, err = remote.Describe(o.bounded(), o.name)
+	o.must(err)
+	o.sql("ALTER TABLE t ADD credits int NOT NULL DEFAULT 100")
+	o.settle()
+	o.must(remote.Transact(o.bounded(), func(tx *grid.Tx) error {
+		_, err := tx.Change(o.name, []byte("1"), grid.OrCreate(), grid.Add("credits", -1))
+		return err
+	}))
+	o.flush()
+	o.wantRow("SELECT credits FROM t", "99")
+}
