@@ -59,11 +59,21 @@ func (g *Generator) Compare(o *Observed) []string {
 		if precision == Unknown || precision == Resynced && t == nil {
 			continue
 		}
+		if g.mayMissCascade(k) {
+			continue
+		}
 		found = append(found, difference(k, "the table", "SQL", o.Rows[k], o.Reference[k], func(name string) bool {
 			return t == nil || name == idColumn || t.Column(name).Kind != Drawn && (precision == Exact || t.Column(name).Kind != Revision)
 		})...)
 	}
 	return found
+}
+
+// mayMissCascade reports whether a row need not show a cascade of the round, because the tables have lost its delete. The grid
+// has no record of the cascade if the row has no entry, or has only followed it.
+func (g *Generator) mayMissCascade(k Key) bool {
+	lost := g.round.Event == SetBack || g.round.Event == ColdStart
+	return lost && g.withoutEntryAtStart[k] || g.round.Event == SetBack && g.frozen[k]
 }
 
 // checkCommands requires that the commands fail if, and only if, there is a reason.

@@ -37,8 +37,10 @@ type Generator struct {
 	expired map[Key]bool // rows whose entries have left
 	round   Round
 	// frozen are the keys whose entries may differ from their rows until the round ends, so no transaction may use them.
-	frozen         map[Key]bool
-	rounds, serial int
+	frozen map[Key]bool
+	// withoutEntryAtStart are the rows that had no entry when the round began, or may have had none.
+	withoutEntryAtStart map[Key]bool
+	rounds, serial      int
 }
 
 // NewGenerator returns the generator of a schema. Call See before the first round.

@@ -50,6 +50,7 @@ func (s *stand) runSchema(t *testing.T, schema *Schema) {
 	}
 	defer func() {
 		if t.Failed() {
+			_ = r.db.exec("ROLLBACK") // an open transaction would keep other readers from making their slots
 			t.Logf("to repeat: -oracle.seed=%d -oracle.schemas=1 -oracle.transactions=%d\n%s%s%s", schema.Seed, *transactions, schema.DDL, config, strings.Join(r.story, "\n"))
 		}
 	}()
@@ -168,7 +169,8 @@ func (r *run) send(t Transaction, last bool) {
 			if r.counts[string(verdict)]++; verdict == Commit {
 				end = "COMMIT"
 			}
-		case errors.Is(err, grid.ErrLoading), verdict != Commit && (errors.Is(err, grid.ErrInvalid) || errors.Is(err, grid.ErrNotFound) || errors.Is(err, grid.ErrExists)):
+		case errors.Is(err, grid.ErrLoading), errors.Is(err, space.CodeUnreachable.Err()), // a look-up may meet a lost connection
+			verdict != Commit && (errors.Is(err, grid.ErrInvalid) || errors.Is(err, grid.ErrNotFound) || errors.Is(err, grid.ErrExists)):
 			r.notef("       refused at once: %v", err)
 			r.counts["refused"]++
 		default:
