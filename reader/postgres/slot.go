@@ -146,3 +146,11 @@ func (db *database) Log(ctx context.Context) (log source.Log, err error) {
 	}
 	return log, err
 }
+
+// VisibleHead implements source.AsyncCommitter, for transactions with synchronous_commit = off. If the log has records that are not
+// flushed, the query takes a transaction ID. Its commit record then follows them, and makes the server flush them.
+func (db *database) VisibleHead(ctx context.Context) (head source.Position, err error) {
+	err = db.pool.QueryRow(ctx, `SELECT (CASE WHEN inserted <= flushed THEN flushed WHEN pg_current_xact_id() IS NOT NULL THEN inserted END - '0/0')::bigint
+		FROM pg_current_wal_insert_lsn() inserted, pg_current_wal_flush_lsn() flushed`).Scan(&head)
+	return head, err
+}

@@ -229,3 +229,15 @@ func TestPlanFollowsWhereItCan(t *testing.T) {
 		o.wantError(o.g.AlterReader(o.bounded(), o.name, o.withTables(tables), false), grid.ErrInvalid, want)
 	}
 }
+
+// A wait covers commits that are visible and not flushed yet.
+func TestWaitCoversAsynchronousCommits(t *testing.T) {
+	t.Parallel()
+	o := onSingle(t, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)", "{table: t, owner: database}")
+	for n := range 5 {
+		o.sql(fmt.Sprint("SET LOCAL synchronous_commit = off; UPDATE t SET n = ", n))
+		o.wait()
+		o.wantEntry("1", fmt.Sprintf(`{"id": 1, "n": %d}`, n))
+	}
+	o.remove()
+}

@@ -321,11 +321,7 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	case DoIDs:
 		return marshal(m.nextIDs(ctx, request))
 	case DoStatus:
-		if r := m.runOf(q.Reader); r != nil {
-			r.owned.askRound()
-			r.probe(ctx)
-		}
-		return json.Marshal(m.statuses())
+		return json.Marshal(m.freshStatuses(ctx, q.Reader))
 	case DoCheck:
 		return marshal(m.check(ctx, &q))
 	case DoVerify:
@@ -366,6 +362,28 @@ func (m *Manager) runOf(name string) *run {
 		}
 	}
 	return nil
+}
+
+// freshStatuses is statuses for a wait. If this member hosts the named reader, its Head covers all commits before the call.
+func (m *Manager) freshStatuses(ctx context.Context, name string) []overview.Reader {
+	r := m.runOf(name)
+	if r == nil {
+		return m.statuses()
+	}
+	r.owned.askRound()
+	visible, err := r.visibleHead(ctx)
+	r.probe(ctx)
+	all := m.statuses()
+	for i := range all {
+		switch s := &all[i]; {
+		case s.Name != name, s.Head == 0:
+		case err != nil:
+			s.Head = 0 // unknown
+		default:
+			s.Head = max(s.Head, uint64(visible))
+		}
+	}
+	return all
 }
 
 // statuses returns what this member knows of each reader: its look-ups, and the rest if it is the host.

@@ -123,6 +123,21 @@ func (r *run) probe(ctx context.Context) {
 	}
 }
 
+// visibleHead returns 0 if the Head of the database's log needs no correction.
+func (r *run) visibleHead(ctx context.Context) (source.Position, error) {
+	db := r.db.Load()
+	if db == nil || r.reader.Removing || r.pause.paused || !db.followed() {
+		return 0, nil
+	}
+	async, ok := db.Source.(source.AsyncCommitter)
+	if !ok {
+		return 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return async.VisibleHead(ctx)
+}
+
 // attempt loads what is missing, and then follows. It always ends with an error.
 func (r *run) attempt(ctx context.Context) error {
 	if r.pause.paused && !r.pause.reload && !r.reader.Removing {

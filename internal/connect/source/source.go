@@ -187,6 +187,12 @@ type Log struct {
 	Retained int64    // bytes that the database keeps for this reader
 }
 
+// AsyncCommitter is a Source whose clients can see a commit before the Head of its Log covers it.
+type AsyncCommitter interface {
+	// VisibleHead returns a position that covers all commits so far, and that Head soon reaches. It may write to the log.
+	VisibleHead(ctx context.Context) (Position, error)
+}
+
 // Source is the database of one reader. Its methods may be called concurrently, and block until they
 // are done or ctx ends. After an error they may be called again, and reconnect. Errors are shown to
 // operators as they are, so they name the table and say what to do.
