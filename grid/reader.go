@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -154,7 +155,8 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 			if followed && !reached && slices.ContainsFunc(last.Tables, func(t overview.ReaderTable) bool { return t.Follow }) {
 				round = last.RoundsAsked + 1 // the log has only named the rows, and the next round reads them
 			}
-			if reached = followed; (last.State == overview.ReaderLoaded || followed) && last.RoundsDone >= round {
+			stopped := slices.ContainsFunc(last.Differences, func(text string) bool { return strings.Contains(text, source.LostColumns) })
+			if reached = followed; (last.State == overview.ReaderLoaded || followed || stopped) && last.RoundsDone >= round {
 				return nil
 			}
 		}

@@ -54,8 +54,13 @@ func columnNumbered(t *source.OwnedTable, number int) *source.OwnedColumn {
 
 // next returns the record for a new state of the table. doubtful names the columns that were rewritten to a type that
 // holds all their values, so that only the rows can tell whether the values are the same. It fails for a listed column
-// that was renamed. The columns of another table, as after a dump and restore, are taken to be those of the same names.
+// that was renamed. The columns of another table, as after a dump and restore, are taken to be those of the same names,
+// and it fails if that table lacks one.
 func (r *columnsRecord) next(now *source.OwnedTable, widens func(wide, narrow string) bool) (next *columnsRecord, doubtful []string, err error) {
+	if lost := r.lostIn(now); lost != nil {
+		return nil, nil, fmt.Errorf("it %s %q, as in the restore of an older dump, so the sink waits and the entries keep their "+
+			"values; repeat the migrations that have added or renamed them, or add them and then drop them", source.LostColumns, lost)
+	}
 	next = r.clone()
 	next.Table = *now
 	for i := 0; now.Identity == r.Table.Identity && i < len(r.Table.Columns); i++ {
@@ -88,6 +93,17 @@ func (r *columnsRecord) next(now *source.OwnedTable, widens func(wide, narrow st
 	}
 	next.forgetGone()
 	return next, doubtful, nil
+}
+
+// lostIn returns the mapped columns that another table lacks. The entries may have the only copy of their values, and a
+// resync would clear a column that has its former name again.
+func (r *columnsRecord) lostIn(now *source.OwnedTable) (names []string) {
+	for i := 0; now.Identity != r.Table.Identity && i < len(r.Table.Columns); i++ {
+		if c := &r.Table.Columns[i]; c.Mapped && columnNamed(now, c.Name) == nil {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 // replace records that the values of a field are no longer those of its column.

@@ -20,6 +20,9 @@ type Rereader interface {
 	Reread(ctx context.Context, sink string, table int, id space.ID, keys [][]byte) (*Reread, error)
 }
 
+// LostColumns is part of the difference of a table whose sink waits until an operator repeats a migration.
+const LostColumns = "was replaced by one without the columns"
+
 // Reread is the answer of Rereader.Reread.
 type Reread struct {
 	// Watermarks has the last change of each partition that Rows reflect, except for the keys in Held. Rows may
