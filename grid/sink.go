@@ -110,7 +110,8 @@ func (g *Grid) FlushSink(ctx context.Context, name string) error {
 
 // ResyncSink reloads a sink from snapshots of all partitions, regardless of what it holds,
 // including data left by another grid. It returns once the reload has started everywhere; use
-// FlushSink to wait for its end.
+// FlushSink to wait for its end. If a reader's tables are shared, stop the SQL writers and call
+// WaitReader first, because the reload undoes what the entries do not have yet.
 func (g *Grid) ResyncSink(ctx context.Context, name string) error {
 	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name})
 }

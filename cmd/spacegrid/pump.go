@@ -64,13 +64,20 @@ Rows that no sink wrote stay in a mapped table, unless it has foreign_rows: dele
 keeps its messages, and gets a reset for each partition, followed by its entries.
 
 A sink that gets whole transactions, such as one of existing tables, is not resynced while it
-has dead letters, because parts of their transactions would be written. Settle them first.`,
+has dead letters, because parts of their transactions would be written. Settle them first.
+Nor is one with shared tables, whose rows would lose what SQL writes meanwhile.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
 				return cli.Usagef("what sink %s holds will be replaced: say --yes", args[0])
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
+				if !force && sharesTables(g, args[0]) {
+					return &space.Error{
+						Code: space.CodeConflict, Detail: "SQL writes tables of sink " + args[0] + " too, and a resync would undo those writes without a job",
+						Hint: "nothing was changed; stop the SQL writers, run spacegrid reader wait " + args[0] + ", and then say --force",
+					}
+				}
 				if !force && holdsTransactions(ctx, g, args[0]) {
 					return &space.Error{
 						Code: space.CodeConflict, Detail: "sink " + args[0] + " holds transactions as dead letters, and a resync would write parts of them",
@@ -88,7 +95,7 @@ has dead letters, because parts of their transactions would be written. Settle t
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that the sink's contents are replaced")
-	c.Flags().BoolVar(&force, "force", false, "go on although parts of transactions that are dead letters may be written")
+	c.Flags().BoolVar(&force, "force", false, "go on although parts of transactions that are dead letters may be written, or SQL's writes to shared tables undone")
 	return c
 }
 

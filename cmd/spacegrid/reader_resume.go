@@ -43,6 +43,7 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 				return cli.Usagef("what only the other side has will be lost: say --yes")
 			}
 			var pruned source.Pruned
+			var shared bool
 			err := a.withReader(c, args[0], func(ctx context.Context, g *grid.Grid) (err error) {
 				if source.Owner(keep) == source.OwnerDatabase && !force && seal.ParseSite(engine.Router(g).State().Backups()).Generation > 1 {
 					return &space.Error{
@@ -55,6 +56,7 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 						return err
 					}
 				}
+				shared = sharesTables(g, args[0])
 				pruned, err = manage.ResumeReader(ctx, g, args[0], manage.Side{Keep: source.Owner(keep), Cascade: force})
 				return err
 			})
@@ -66,6 +68,9 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 			}
 			if len(pruned.Skipped) > 0 {
 				a.Notef("warning: these tables are loaded on a miss, so their newer rows stay: %s", cli.Printable(strings.Join(pruned.Skipped, ", ")))
+			}
+			if shared { // a sale that the tables have refused meanwhile has no job
+				return a.waitUntilEqual(c, args[0])
 			}
 			a.Notef("reader %s is up to date", args[0])
 			return nil

@@ -65,3 +65,8 @@ func holdsTransactions(ctx context.Context, g *grid.Grid, sink string) bool {
 	letters, _ := g.DeadLetters(ctx, sink, grid.DeadLetterID{}, 1)
 	return len(letters) > 0
 }
+
+// sharesTables reports whether a sink writes a table that SQL writes too.
+func sharesTables(g *grid.Grid, sink string) bool {
+	return slices.ContainsFunc(g.Sinks(), func(d grid.SinkDefinition) bool { return d.Name == sink && sinkkinds.Shared(d.Kind, d.Config) })
+}

@@ -285,7 +285,7 @@ func (r *run) chooseSide(round Round) {
 			failure = r.command(r.Context(), "reader", "resume", name, "--keep", "grid", "--yes", "--force")
 		}
 		switch onMiss := slices.ContainsFunc(r.gen.Tables, func(t *Table) bool { return t.OnMiss }); {
-		case failure == "":
+		case failure == "", strings.Contains(failure, "entries differ from their rows"): // the comparison asks for the reason
 			r.gen.Expected.AnyLetters, r.gen.Expected.Precision = true, Resynced
 			return
 		case !onMiss || !strings.Contains(failure, "on a miss"):

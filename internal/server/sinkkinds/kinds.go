@@ -150,6 +150,12 @@ func parsePostgres(text string) (*postgresSettings, error) {
 // Ordered reports whether a sink gets whole transactions in commit order, from space.LevelOrdered on.
 func Ordered(kind, config string) bool { return kind == Postgres && orderedPostgres(config) }
 
+// Shared reports whether a sink writes a table that SQL writes too.
+func Shared(kind, config string) bool {
+	s, err := parsePostgres(config)
+	return kind == Postgres && err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Shared })
+}
+
 // orderedPostgres reports whether settings ask for whole transactions in commit order.
 func orderedPostgres(config string) bool {
 	s, err := parsePostgres(config)

@@ -10,21 +10,41 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 )
 
-// A table that is restored from before a column was added has not dropped it, so its values stay in the grid.
+// A table that is restored from before a column was added or renamed has not dropped it. Its values stay in the grid, and
+// reach the table when the migration is repeated.
 func TestRestoredTableKeepsFields(t *testing.T) {
 	s := openShop(t, "CREATE TABLE person (id int PRIMARY KEY, n int, gone int, phone int); INSERT INTO person VALUES (1, 2, 3, 4)", "person")
-	fields := func() string {
-		s.cli("reader", "wait", "shop")
-		return s.cli("read", "person", "1")
-	}
 	s.exec("ALTER TABLE person DROP gone")
-	if got := fields(); strings.Contains(got, "gone") {
+	s.cli("reader", "wait", "shop")
+	if got := s.cli("read", "person", "1"); strings.Contains(got, "gone") {
 		t.Errorf("a dropped column stays: %s", got)
 	}
-	s.exec("DROP TABLE person; CREATE TABLE person (id int PRIMARY KEY, n int); INSERT INTO person VALUES (1, 2)")
-	if got := fields(); !strings.Contains(got, "phone") {
-		t.Errorf("the field is lost: %s", got)
+	s.exec("DROP TABLE person; CREATE TABLE person (id int PRIMARY KEY, m int); INSERT INTO person VALUES (1, 2)")
+	if _, err := s.try("reader", "wait", "shop"); err == nil || !strings.Contains(err.Error(), `without the columns ["n" "phone"]`) {
+		t.Errorf("reader wait: %v", err)
 	}
+	if _, err := s.execute(s.command("pump", "flush", shopSink, "--timeout", "2s")); err == nil || s.number("SELECT count(m) FROM person") != 1 {
+		t.Errorf("the sink has gone on: %v", err)
+	}
+	s.exec("ALTER TABLE person RENAME m TO n; ALTER TABLE person ADD phone int")
+	s.expect("SELECT id, n, phone FROM person", "(1,2,4)")
+	s.cli("reader", "wait", "shop")
+	s.cli("reader", "verify", "shop")
+}
+
+// A resync would undo what SQL writes to a shared table meanwhile.
+func TestResyncOfASharedTableNeedsForce(t *testing.T) {
+	r := newRig(t)
+	r.exec("CREATE TABLE seats (id int PRIMARY KEY, n int)")
+	r.startGrid(1)
+	r.addReader("shared", "seats")
+	r.cli("reader", "wait", "shop")
+	if _, err := r.try("pump", "resync", shopSink, "--yes"); err == nil || !strings.Contains(err.Error(), "stop the SQL writers") {
+		t.Errorf("pump resync: %v", err)
+	}
+	r.cli("pump", "resync", shopSink, "--yes", "--force")
+	r.flush()
+	r.cli("reader", "remove", "shop")
 }
 
 // The row of a key whose change waits in a held transaction is out of date, so it is not loaded again.
