@@ -48,14 +48,17 @@ func sinkHeldBack(v *View, s *Sink) Alarm {
 	return a
 }
 
-// AwaitsChoice is part of the trouble of a sink that is ahead of a restored grid. No retry ends that.
-const AwaitsChoice = "nothing is written until you choose a side, because the sink may have the only copy of lost writes"
+// chooseSide is part of the trouble of every sink that waits for an operator's choice. No retry ends that.
+const chooseSide = "nothing is written until you choose a side"
+
+// AwaitsChoice is part of the trouble of a sink that is ahead of a restored grid.
+const AwaitsChoice = chooseSide + ", because the sink may have the only copy of lost writes"
 
 func sinkAway(v *View, s *Sink) Alarm {
 	if !s.has("away") || s.Paused {
 		return Alarm{}
 	}
-	if strings.Contains(s.Trouble, AwaitsChoice) {
+	if strings.Contains(s.Trouble, chooseSide) {
 		return Alarm{
 			Says: fmt.Sprintf("Sink %s is waiting: %s.", s.Name, s.Trouble),
 			Do:   "Run one of those commands. Then wait until it has caught up:", Command: v.command("pump flush " + shellWord(s.Name)),
