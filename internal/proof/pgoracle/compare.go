@@ -72,8 +72,7 @@ func (g *Generator) Compare(o *Observed) []string {
 // mayMissCascade reports whether a row need not show a cascade of the round, because the tables have lost its delete. The grid
 // has no record of the cascade if the row has no entry, or has only followed it.
 func (g *Generator) mayMissCascade(k Key) bool {
-	lost := g.round.Event == SetBack || g.round.Event == ColdStart
-	return lost && g.withoutEntryAtStart[k] || g.round.Event == SetBack && g.frozen[k]
+	return g.round.Event == SetBack && (g.withoutEntryAtStart[k] || g.frozen[k])
 }
 
 // checkCommands requires that the commands fail if, and only if, there is a reason.

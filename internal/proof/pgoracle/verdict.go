@@ -64,8 +64,6 @@ func (g *Generator) judge(t Transaction, trial *Trial) Verdict {
 	}
 	reached := g.reached(t, trial.After)
 	switch {
-	case t.removesAny() && slices.ContainsFunc(t, func(w Write) bool { return g.Table(w.Key.Table).hides(w.Key) }):
-		return Skip // the sink cannot tell a row that a policy hides from one that a cascade has removed
 	case slices.ContainsFunc(reached, func(k Key) bool { return g.frozen[k] }):
 		return Skip
 	case slices.ContainsFunc(reached, t.writes) && t.replacesParent():
