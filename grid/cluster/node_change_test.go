@@ -12,6 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/membership"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -257,23 +259,105 @@ func TestAGroupBeginsThoughItsFirstMemberDies(t *testing.T) {
 				})
 				time.Sleep(after)
 				g.crash("c")
-				time.Sleep(3 * membership.BootstrapTime)
-				g.ready()
-				r := g.nodes["a"].Router()
-				id := defaultSpace(t, r)
-				for i := range 20 {
-					write(t, r, id, fmt.Sprint("k", i), "v")
-				}
-				g.start("c")
-				g.ready()
-				g.eventually("the cluster is whole", g.whole)
-				for i := range 20 {
-					if v, _ := read(t, g.nodes["c"].Router(), id, fmt.Sprint("k", i)); v != "v" {
-						t.Errorf("k%d is lost", i)
-					}
-				}
-				g.agree()
+				g.beginsWithout("c")
 			})
 		})
 	}
+}
+
+// Voters are added one at a time. If the second one crashes just before its promotion, the new group has no quorum,
+// and is bootstrapped again.
+func TestAGroupBeginsThoughItsSecondVoterDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(t, 3, NodeConfig{Dir: "data", Groups: 1})
+		g.start("a", "b", "c")
+		g.ready()
+		g.eventually("the cluster is whole", g.whole)
+		var second replica.ServerID
+		for deadline := time.Now().Add(patience); second.Member == ""; {
+			time.Sleep(time.Millisecond)
+			if time.Now().After(deadline) {
+				t.Fatal("the group never had one voter and a learner that had caught up")
+			}
+			if group, _ := g.nodes["a"].Cluster.State().Group(1); group.Stage == Serving {
+				g.bootstrapAgain(1) // the control group has all its voters now, so it survives the crash
+			}
+			synctest.Wait()
+			second = g.nextSecondVoter(1)
+		}
+		third := map[string]string{"b": "c", "c": "b"}[second.Member]
+		g.net.Cut("a", third) // or it would be promoted in time to restore the quorum
+		g.crash(second.Member)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		h := g.nodes["a"].replicaOf(1)
+		if err := h.Raft.AddVoter(ctx, second); !h.Members()[second] {
+			t.Fatalf("the crashed replica was not promoted: %v", err)
+		}
+		time.Sleep(2 * time.Second)
+		g.net.Heal("a", third)
+		g.beginsWithout(second.Member)
+	})
+}
+
+// bootstrapAgain makes member a start a group anew, without data.
+func (g *rig) bootstrapAgain(id GroupID) {
+	g.t.Helper()
+	a := g.nodes["a"]
+	s := a.Cluster.State()
+	group, _ := s.Group(id)
+	begin := &control.BeginBootstrap{Group: id, Version: group.Version, Member: a.ID, Incarnation: a.Incarnation}
+	for _, r := range group.Replicas {
+		begin.Stateless = append(begin.Stateless, r.Member)
+	}
+	for _, p := range s.PartitionsOf(id) {
+		begin.Sources = append(begin.Sources, Source{Partition: p, Kind: FromNothing})
+	}
+	if err := a.DecideOrFail(g.t.Context(), begin); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+// nextSecondVoter returns a learner that the only voter of a group is about to promote, if there is one.
+func (g *rig) nextSecondVoter(id GroupID) (next replica.ServerID) {
+	a := g.nodes["a"]
+	h := a.replicaOf(id)
+	group, _ := a.Cluster.State().Group(id)
+	if h == nil || group.Stage != Bootstrapping {
+		return next
+	}
+	members := h.Members()
+	for _, r := range group.Replicas {
+		switch server := serverID(group, r); {
+		case r.Member == a.ID:
+		case members[server]:
+			return replica.ServerID{}
+		case next.Member == "" && h.Raft.CaughtUp(server):
+			next = server
+		}
+	}
+	return next
+}
+
+// beginsWithout checks that a new cluster serves without a member that has crashed, and that the member has all
+// writes when it is back.
+func (g *rig) beginsWithout(crashed string) {
+	t := g.t
+	t.Helper()
+	time.Sleep(3 * membership.BootstrapTime)
+	g.ready()
+	r := g.nodes[sortedNames(g.nodes)[0]].Router()
+	id := defaultSpace(t, r)
+	for i := range 20 {
+		write(t, r, id, fmt.Sprint("k", i), "v")
+	}
+	g.start(crashed)
+	g.ready()
+	g.eventually("the cluster is whole", g.whole)
+	for i := range 20 {
+		if v, _ := read(t, g.nodes[crashed].Router(), id, fmt.Sprint("k", i)); v != "v" {
+			t.Errorf("k%d is lost", i)
+		}
+	}
+	g.agree()
 }

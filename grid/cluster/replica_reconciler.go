@@ -304,7 +304,33 @@ func (k *replicaReconciler) bootstrap(h *groupReplica, g *Group) error {
 	}
 	ctx, cancel := context.WithTimeout(k.n.Ctx, membership.CallTime)
 	defer cancel()
-	return k.n.DecideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
+	if h.Raft.Status().Leader.Member != "" {
+		return k.n.DecideOrFail(ctx, &EndBootstrap{Group: g.ID, Attempt: g.Bootstrap.Attempt})
+	}
+	if !h.quorumLost() {
+		return errRaising
+	}
+	// Voters are added one at a time, so the loss of the second one costs the quorum. The group has acknowledged
+	// nothing yet, and can start again without that member.
+	k.n.Log.Info("a new group has lost its quorum, and is bootstrapped again", "group", g.ID)
+	return k.n.DecideOrFail(ctx, &control.BeginBootstrap{
+		Group: g.ID, Version: g.Version, Member: k.n.ID, Incarnation: k.n.Incarnation, Sources: g.Bootstrap.Sources,
+	})
+}
+
+// quorumLost reports whether gossip has declared half of the group's voters dead, or more.
+func (h *groupReplica) quorumLost() bool {
+	voters, dead := 0, 0
+	for id, votes := range h.Members() {
+		if !votes {
+			continue
+		}
+		voters++
+		if id != h.Self && !h.n.SeemsAlive(MemberID(id.Member)) {
+			dead++
+		}
+	}
+	return dead > 0 && 2*dead >= voters
 }
 
 // storeKnowsPartitions reports whether the local store has a record of the partitions that started
