@@ -151,6 +151,22 @@ func TestFieldWithoutAColumnIsADifference(t *testing.T) {
 	s.wantEntries("t", `{"id":1,"n":1,"size":4}`)
 }
 
+// A new row that a policy hides is not taken for one that a cascade has removed, but one that is removed is still noticed.
+func TestHiddenRowBesideADelete(t *testing.T) {
+	s := newShop(t, `CREATE TABLE other (id int PRIMARY KEY); CREATE TABLE owner (id int PRIMARY KEY);
+		CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL, owner int REFERENCES owner ON DELETE CASCADE);
+		ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (true); CREATE POLICY h ON t AS RESTRICTIVE FOR SELECT USING (id > 9)`)
+	s.writeExisting(true, "other", "owner")
+	s.commit("other 1 {}", "owner 1 {}", "t 10 {}", "t 11 {}", "t 12 {}")
+	s.commit(`t 1 {"parent":10}`, "other 1", "other 2 {}")
+	s.commit("t 2 {}", "t 11", "t 13 {}")
+	s.wantRejected(0, "")
+	s.commit(`t 3 {"owner":1}`, "owner 1", "owner 2 {}")
+	s.must(s.g.DropDeadLetter(s.bounded(), "shop", s.wantRejected(1, "cascades to this row")[0]))
+	s.commit(`t 4 {"parent":12}`, "t 12", "t 14 {}")
+	s.wantRejected(1, "may have cleared a reference")
+}
+
 // The delete of a row that a policy hides from SELECT is a dead letter. That of a row which is gone is not.
 func TestDeleteOfARowThatSelectCannotSee(t *testing.T) {
 	for _, key := range []string{"int", "numeric"} {

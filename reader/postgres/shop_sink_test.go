@@ -94,14 +94,19 @@ func (s *shop) wantWarnings(parts ...string) {
 }
 
 // writeExisting adds a sink for the existing table t, as a role that row security applies to.
-func (s *shop) writeExisting(ordered bool) {
+func (s *shop) writeExisting(ordered bool, others ...string) {
 	s.Helper()
-	s.useRole("GRANT ALL ON t TO %s")
-	_, err := s.g.CreateSpace(s.bounded(), space.Definition{Name: "t", Shape: space.ShapeFields})
-	s.must(err)
+	tables := append([]string{"t"}, others...)
+	s.useRole("GRANT ALL ON " + strings.Join(tables, ", ") + " TO %s")
+	var mappings []string
+	for _, name := range tables {
+		_, err := s.g.CreateSpace(s.bounded(), space.Definition{Name: name, Shape: space.ShapeFields})
+		s.must(err)
+		mappings = append(mappings, fmt.Sprintf("{space: %s, table: %[1]s, existing: true}", name))
+	}
 	s.must(s.g.AddSink(s.bounded(), grid.SinkDefinition{
-		Name: "shop", Kind: sinkkinds.Postgres, Spaces: []string{"t"}, Required: true,
-		Config: fmt.Sprintf("{dsn: 'env:SHOP_DSN', ordered: %t, mappings: [{space: t, table: t, existing: true}]}", ordered),
+		Name: "shop", Kind: sinkkinds.Postgres, Spaces: tables, Required: true,
+		Config: fmt.Sprintf("{dsn: 'env:SHOP_DSN', ordered: %t, mappings: [%s]}", ordered, strings.Join(mappings, ", ")),
 	}))
 	s.must(s.g.FlushSink(s.bounded(), "shop"))
 }

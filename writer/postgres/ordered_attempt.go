@@ -173,7 +173,7 @@ func (o *orderedSession) runPostponing(steps []step) error {
 	if _, err := o.drain(waiting); err != nil {
 		return err
 	}
-	return o.checkExposed(exposedRows(steps))
+	return o.checkExposed(steps, exposedRows(steps))
 }
 
 // drain retries steps until none of them succeeds. It returns those that are left and the error of the first, or no steps

@@ -44,13 +44,19 @@ func exposedRows(steps []step) (exposed []*step) {
 }
 
 // checkExposed refuses a transaction if one of its exposedRows is gone, or has lost a reference that its entry has.
-func (o *orderedSession) checkExposed(exposed []*step) error {
+func (o *orderedSession) checkExposed(steps []step, exposed []*step) error {
 	found, err := o.probe(exposed, false)
 	if err != nil {
 		return err
 	}
 	for _, s := range exposed {
 		lost, nulled := !found[s.row()].exists, s.layout.traits.nulled
+		if lost && s.layout.traits.policies {
+			if err := o.checkHidden(s, steps); err != nil {
+				return err
+			}
+			continue
+		}
 		if !lost && len(nulled) > 0 {
 			whole := &step{item: s.item, kind: stepUpsert, layout: s.layout}
 			if lost, err = o.differs(whole, func(c *layoutColumn) bool { return slices.Contains(nulled, c.name) }); err != nil {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -24,8 +25,14 @@ func (o *orderedSession) hiddenRow(s *step) (bool, error) {
 			row = whole
 		}
 	}
+	code, err := o.trialInsert(s, row)
+	return code != "" && code != "23503", err // foreign keys are checked after the index. Any other refusal leaves the question open
+}
+
+// trialInsert inserts a row, rolls that back, and returns the SQLSTATE if the database has refused it.
+func (o *orderedSession) trialInsert(s *step, row *rowValues) (code string, err error) {
 	sql, params := (&statement{step: s, verb: verbInsert, rows: []*rowValues{row}}).text(nil)
-	err := o.within(func() error {
+	err = o.within(func() error {
 		if _, err := o.tx.Conn().PgConn().ExecParams(o.ctx, sql, params, nil, nil, nil).Close(); err != nil {
 			return err
 		}
@@ -34,9 +41,51 @@ func (o *orderedSession) hiddenRow(s *step) (bool, error) {
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case errors.Is(err, errTrialInserted):
-		return false, nil
+		return "", nil
 	case !answered || !forGood(err):
-		return false, err
+		return "", err
 	}
-	return pg.Code != "23503", nil // foreign keys are checked after the index. Any other refusal leaves the question open
+	return pg.Code, nil
 }
+
+// errHiddenReference refuses a write whose reference a delete may have set to NULL.
+var errHiddenReference = &fault{"", "a delete of the transaction may have cleared a reference of this row, and a row-level security policy hides it " +
+	"(change the policy and replay the letter, or drop it)"}
+
+// checkHidden is checkExposed for a row that was not found in a table with row security. If it is there, its references cannot be
+// read, so the write is refused if it has one that a delete among steps can reach.
+func (o *orderedSession) checkHidden(s *step, steps []step) error {
+	row, why := s.layout.encode(&step{item: s.item, kind: stepCreate, layout: s.layout}, true)
+	if why != nil {
+		return &stepError{s, 1, why}
+	}
+	switch code, err := o.trialInsert(s, row); {
+	case err != nil:
+		return err
+	case code != "23505":
+		return &stepError{s, 1, errCascaded}
+	}
+	refers := false
+	for i := range s.layout.columns {
+		refers = refers || row.values[i] != nil && slices.Contains(s.layout.traits.nulled, s.layout.columns[i].name)
+	}
+	if !refers {
+		return nil
+	}
+	var deleted []uint32
+	for i := range steps {
+		if steps[i].deletes() {
+			deleted = append(deleted, steps[i].layout.traits.family...)
+		}
+	}
+	var reached bool
+	if err := o.tx.QueryRow(o.ctx, clearsReferenceQuery, deleted, s.layout.traits.family).Scan(&reached); err != nil || !reached {
+		return err
+	}
+	return &stepError{s, 1, errHiddenReference}
+}
+
+// clearsReferenceQuery reports whether a delete from the tables $1, with its cascades, can set a reference in one of the tables $2.
+const clearsReferenceQuery = `WITH RECURSIVE deleted AS (
+		SELECT oid FROM unnest($1::oid[]) oid UNION SELECT conrelid FROM deleted d JOIN pg_constraint ON confrelid = d.oid AND confdeltype = 'c'
+	) SELECT EXISTS (SELECT FROM deleted d JOIN pg_constraint ON confrelid = d.oid AND confdeltype IN ('n', 'd') WHERE conrelid = ANY ($2))`

@@ -98,7 +98,7 @@ func (o *orderedSession) run(txns ...[]step) error {
 			}
 		}
 		if exposed := exposedRows(steps); len(exposed) > 0 {
-			p.barrier(statement{call: func() error { return o.checkExposed(exposed) }})
+			p.barrier(statement{call: func() error { return o.checkExposed(steps, exposed) }})
 		}
 	}
 	if err := o.record(journal); err != nil {
