@@ -46,7 +46,7 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 		case len(left) == 0:
 			return nil
 		case !backoff.Pause(ctx, operateRetryInterval):
-			return fmt.Errorf("grid: %d partitions were not reached: %w", len(left), errors.Join(err, ctx.Err()))
+			return fmt.Errorf("grid: %d partitions were not done in time: %w", len(left), errors.Join(err, ctx.Err()))
 		}
 	}
 }
@@ -99,12 +99,20 @@ func asUnavailable(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrIndeterminate) {
 		return err
 	}
-	why := ctx.Err()
-	if why == nil {
-		why = errors.New("its answer was lost")
+	if ctx.Err() != nil {
+		return unansweredError{ctx.Err()}
 	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, why)
+	return fmt.Errorf("%w: its answer was lost", ErrUnavailable)
 }
+
+// unansweredError is an ErrUnavailable that does not blame a missing leader: the member has the request, and may be waiting for a sink.
+type unansweredError struct{ cause error }
+
+func (unansweredError) Error() string {
+	return "grid: the member was still working on the request (spacegrid pump status says what a sink waits for)"
+}
+
+func (e unansweredError) Unwrap() []error { return []error{ErrUnavailable, e.cause} }
 
 // knowSink fails if there is no sink of that name.
 func (g *Grid) knowSink(ctx context.Context, name string) error {
