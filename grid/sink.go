@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -110,10 +111,10 @@ func (g *Grid) FlushSink(ctx context.Context, name string) error {
 
 // ResyncSink reloads a sink from snapshots of all partitions, regardless of what it holds,
 // including data left by another grid. It returns once the reload has started everywhere; use
-// FlushSink to wait for its end. If a reader's tables are shared, stop the SQL writers and call
-// WaitReader first, because the reload undoes what the entries do not have yet.
+// FlushSink to wait for its end. It returns ErrConflict for a reader with shared tables, because the
+// reload would undo what SQL writes meanwhile.
 func (g *Grid) ResyncSink(ctx context.Context, name string) error {
-	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name})
+	return g.operateAll(ctx, &assembly.SinkRequest{Do: assembly.DoResync, Sink: name, Overwrite: source.MayOverwrite(ctx)})
 }
 
 const operateRetryInterval = 50 * time.Millisecond

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // watchEvery is how often -w shows the status anew.
@@ -72,11 +73,8 @@ Nor is one with shared tables, whose rows would lose what SQL writes meanwhile.`
 				return cli.Usagef("what sink %s holds will be replaced: say --yes", args[0])
 			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
-				if !force && sharesTables(g, args[0]) {
-					return &space.Error{
-						Code: space.CodeConflict, Detail: "SQL writes tables of sink " + args[0] + " too, and a resync would undo those writes without a job",
-						Hint: "nothing was changed; stop the SQL writers, run spacegrid reader wait " + args[0] + ", and then say --force",
-					}
+				if force {
+					ctx = source.WithOverwrite(ctx)
 				}
 				if !force && holdsTransactions(ctx, g, args[0]) {
 					return &space.Error{

@@ -2,6 +2,8 @@ package postgres_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -209,29 +211,55 @@ func TestDatabaseIsSetBack(t *testing.T) {
 	}
 }
 
+func openWith(t *testing.T, config grid.Config) *grid.Grid {
+	t.Helper()
+	g, err := grid.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = g.Close() })
+	return g
+}
+
 // A grid that starts again from its directory goes on without asking, and gets what SQL has done meanwhile.
 func TestSharedTableAfterRestart(t *testing.T) {
 	t.Parallel()
 	dsn, config := postgres.Shared.Server(t).NewDatabase(t), grid.Config{Dir: t.TempDir()}
 	configureOwned(&config)
-	open := func() *grid.Grid {
-		g, err := grid.Open(t.Context(), config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = g.Close() })
-		return g
-	}
-	o := newWritten(t, open(), dsn, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)", "{table: t, owner: shared}")
+	o := newWritten(t, openWith(t, config), dsn, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)", "{table: t, owner: shared}")
 	o.must(o.change("1", grid.Set("n", 10)))
 	o.converge()
 	o.must(o.g.Close())
 	o.sql("DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (3, 3)")
-	o.g = open()
+	o.g = openWith(t, config)
 	o.wait()
 	o.must(o.change("3", grid.Add("n", 1)))
 	o.converge()
 	o.wantRow("SELECT string_agg(id || '/' || n, ' ' ORDER BY id) FROM t", "1/10 3/4")
+	o.remove()
+}
+
+// An entry whose delete a cold start has taken from the backlog does not come back because SQL has changed its row.
+func TestKeepingTheGridKeepsItsDeletes(t *testing.T) {
+	t.Parallel()
+	dsn, config := postgres.Shared.Server(t).NewDatabase(t), grid.Config{Dir: t.TempDir()}
+	configureOwned(&config)
+	o := newWritten(t, openWith(t, config), dsn, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)", "{table: t, owner: shared}")
+	o.pause(true)
+	o.delete("t", "2")
+	o.must(errors.Join(o.g.Close(), os.RemoveAll(filepath.Join(config.Dir, "raft"))))
+	o.sql("UPDATE t SET n = 3 WHERE id = 2")
+	o.g = openWith(t, config)
+	o.pause(false)
+	if err := o.g.ResyncSink(o.bounded(), o.name); !errors.Is(err, grid.ErrConflict) {
+		t.Errorf("a plain resync of a shared table: %v, want a refusal", err)
+	}
+	_, err := manage.ResumeReader(o.bounded(), o.g, o.name, manage.Side{Keep: source.OwnerGrid})
+	o.must(err)
+	o.wantAbsent("2")
+	o.sql("INSERT INTO t VALUES (4, 4)")
+	o.converge()
+	o.wantRow("SELECT string_agg(id || '/' || n, ' ' ORDER BY id) FROM t", "1/1 4/4")
 	o.remove()
 }
 

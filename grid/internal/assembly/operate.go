@@ -55,6 +55,8 @@ type SinkRequest struct {
 	Version uint64 `json:"version,omitempty"`
 	// Dir is where a copy of the store goes.
 	Dir string `json:"dir,omitempty"`
+	// Overwrite lets a resync undo what SQL writes to shared tables.
+	Overwrite bool `json:"overwrite,omitempty"`
 }
 
 // Operate implements cluster.Sinks.
@@ -83,6 +85,9 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		}
 		return nil, s.noteCopy()
 	case DoResync:
+		if err := s.refuseOverwrite(&r); err != nil {
+			return nil, err
+		}
 		if err := s.release(ctx, r.Sink); err != nil {
 			return nil, err
 		}

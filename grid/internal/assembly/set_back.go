@@ -52,3 +52,14 @@ func (s *sinks) fenceShared(ctx context.Context, id space.SinkID, sink datapump.
 	cause := &datapump.ForeignError{Partition: f.Partition, Offered: f.History}
 	return datapump.Standing{}, &setBackError{sink: all[at].Name, cause: cause}
 }
+
+// refuseOverwrite refuses a resync of shared tables, unless the operator has chosen the grid's side.
+func (s *sinks) refuseOverwrite(r *SinkRequest) error {
+	if m := s.readers.Load(); r.Overwrite || m == nil || !m.SharesTables(r.Sink) {
+		return nil
+	}
+	return &space.Error{
+		Code: space.CodeConflict, Detail: "SQL writes tables of sink " + r.Sink + " too, and a resync would undo those writes without a job",
+		Hint: fmt.Sprintf("nothing was changed; stop the SQL writers, run spacegrid reader wait %s, and then spacegrid pump resync %[1]s --yes --force", r.Sink),
+	}
+}

@@ -20,32 +20,46 @@ const pruneLease = 24 * time.Hour
 
 // pruneOrAnnounce answers source.DoPrune.
 func (m *Manager) pruneOrAnnounce(ctx context.Context, q *Request) (result source.Pruned, err error) {
-	op := space.Op{Code: space.OpPutRow, Kind: space.KindBytes, Value: []byte{0}, Lease: pruneLease}
-	if !q.Announce {
-		if result, err = m.prune(ctx, q); err != nil {
-			return result, err
-		}
-		op = space.Op{Code: space.OpDeleteRow}
+	if q.Announce {
+		return result, m.writePruneMarker(ctx, q.Reader, space.Op{Code: space.OpPutRow, Kind: space.KindBytes, Value: []byte{0}, Lease: pruneLease})
 	}
-	reader, err := m.named(q.Reader)
-	if err != nil || !m.followsWritten(reader) {
+	if result, err = m.prune(ctx, q); err != nil {
 		return result, err
+	}
+	return result, m.withdrawPrune(ctx, q.Reader)
+}
+
+// withdrawPrune lets the rows without an entry get one again.
+func (m *Manager) withdrawPrune(ctx context.Context, name string) error {
+	return m.writePruneMarker(ctx, name, space.Op{Code: space.OpDeleteRow})
+}
+
+func (m *Manager) writePruneMarker(ctx context.Context, name string, op space.Op) error {
+	reader, err := m.named(name)
+	if err != nil || !m.hasTable(reader, func(t source.Table) bool { return t.Follow }) {
+		return err
 	}
 	op.Space, op.Key = m.pruneMarker(reader)
 	call := &cluster.Call{Ops: []space.Op{op}}
 	if m.router.Do(ctx, []*cluster.Call{call}); call.Err != nil {
-		return result, call.Err
+		return call.Err
 	}
-	return result, call.Reply.Err()
+	return call.Reply.Err()
 }
 
-func (m *Manager) followsWritten(reader *cluster.Reader) bool {
+// SharesTables reports whether a reader of that name has a table that SQL writes too.
+func (m *Manager) SharesTables(name string) bool {
+	reader, err := m.named(name)
+	return err == nil && m.hasTable(reader, func(t source.Table) bool { return t.Shared })
+}
+
+func (m *Manager) hasTable(reader *cluster.Reader, match func(source.Table) bool) bool {
 	kind, known := m.Kinds[reader.Kind]
 	if !known {
 		return false
 	}
 	tables, err := kind.Tables(reader.Config)
-	return err == nil && slices.ContainsFunc(tables, func(t source.Table) bool { return t.Follow })
+	return err == nil && slices.ContainsFunc(tables, match)
 }
 
 // pruneMarker returns the space and the key of the marker, which is in partition 0.

@@ -229,6 +229,7 @@ func (x *rereader) unfinished(policy *rereadPolicy) string {
 func (x *rereader) differences(c *census) (all []string) {
 	for o, text := range [obstacles]string{
 		obstacleHeld:  "have dead letters (replay or drop those)",
+		obstaclePrune: "are not made for their rows until reader resume has been repeated with --keep grid",
 		obstacleNoRow: "have no row, because a trigger, a cascade or another client has removed it, or its letter was dropped (delete the entries, or insert the rows)",
 		obstacleUnfit: "have rows that cannot be entries (correct the rows)",
 	} {

@@ -81,6 +81,8 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		}
 	case later && (absent || !exists):
 		w.settle(v.key, k, v.watermark, false)
+	case loads && k.foreign && w.pruning: // the sink may have missed the delete of its entry
+		w.block(v.key, obstaclePrune, now)
 	case loads && k.foreign:
 		put.Mode = space.ModeInsert
 		v.op, v.complete = put, true

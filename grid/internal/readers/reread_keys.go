@@ -27,6 +27,7 @@ const (
 	noObstacle    obstacle = iota
 	obstacleHeld           // the key has a dead letter
 	obstacleClaim          // a claim hides the entry
+	obstaclePrune          // the row has no entry, and an operator is about to delete such rows
 	obstacleNoRow          // the table lacks the row
 	obstacleUnfit          // the row cannot be an entry
 	obstacles
@@ -67,6 +68,8 @@ type waitingKeys struct {
 
 	// The rest is for a followed table. floor has the last change of each partition that may be missing from keys.
 	floor []space.Seq
+	// pruning says that rows without an entry are about to be deleted, so they get none.
+	pruning bool
 	// namings counts the keys that the replication stream has named, and reading is that count at the start of the round.
 	namings, reading uint64
 	// obsolete has the sink's records that can be removed, and rejections counts the entries that got their rows back meanwhile.

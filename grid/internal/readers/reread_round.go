@@ -100,10 +100,16 @@ func (x *rereader) reread(ctx context.Context, keys [][]byte) (again bool, err e
 
 func (x *rereader) readEntries(ctx context.Context, keys [][]byte) ([]space.Entry, error) {
 	var follows bool
-	if x.withKeys(func(w *waitingKeys) { follows = w.policy.follows }); follows {
-		return x.readFollowed(ctx, keys)
+	if x.withKeys(func(w *waitingKeys) { follows = w.policy.follows }); !follows {
+		return readEntries(ctx, x.router, x.def.ID, keys)
 	}
-	return readEntries(ctx, x.router, x.def.ID, keys)
+	// The marker is read after the rows, so it covers the resync that they reflect. If it is gone, the entries reflect the deletes.
+	pruning, err := x.pruneAnnounced(ctx, &x.reader)
+	if err != nil {
+		return nil, err
+	}
+	x.withKeys(func(w *waitingKeys) { w.pruning = pruning })
+	return x.readFollowed(ctx, keys)
 }
 
 // judge decides about an entry, whose version is 0 if it was not found. It returns nil if there is nothing to send.

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -69,6 +70,11 @@ func (m *Manager) resume(ctx context.Context, q *Request) error {
 		source.CheckMissed(ctx, m.Grid.FlushSink, reader.Name) != nil
 	if level := m.router.State().Level; stopped && level < space.LevelTables { // an earlier release would try to catch the sink up
 		return invalid(fmt.Errorf("keeping the database after a cold start needs level %d, and the grid is at %d (spacegrid upgrade finish)", space.LevelTables, level))
+	}
+	if q.Do == source.DoReload { // the operator may have tried to keep the grid first
+		if err := m.withdrawPrune(access.With(ctx, nil), q.Reader); err != nil {
+			return err
+		}
 	}
 	return backups.EditPending(ctx, m.Node, func(p *backup.Pending) {
 		if stopped {

@@ -248,7 +248,7 @@ func (r *run) flushSink(ctx context.Context, resync bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	if resync {
-		err = r.Grid.ResyncSink(ctx, r.reader.Name)
+		err = r.Grid.ResyncSink(source.WithOverwrite(ctx), r.reader.Name)
 	}
 	if err == nil {
 		err = r.Grid.FlushSink(ctx, r.reader.Name)

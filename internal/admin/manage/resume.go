@@ -127,7 +127,7 @@ func keepGrid(ctx context.Context, g *grid.Grid, name string, side Side) (pruned
 }
 
 func resyncAndFlush(ctx context.Context, g *grid.Grid, name string) error {
-	if err := g.ResyncSink(ctx, name); err != nil {
+	if err := g.ResyncSink(source.WithOverwrite(ctx), name); err != nil {
 		return err
 	}
 	if err := resumeSink(ctx, g, name); err != nil {

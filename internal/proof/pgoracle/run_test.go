@@ -257,7 +257,7 @@ func (r *run) migrate(round Round) {
 	r.must(r.db.migrate(m.SQL))
 	if m.Applied(); m.Resync {
 		r.notef("       pump resync")
-		r.must(r.g.ResyncSink(r.Context(), r.gen.Name()))
+		r.must(r.g.ResyncSink(source.WithOverwrite(r.Context()), r.gen.Name()))
 		r.gen.Expected.AnyLetters = true
 	}
 }
