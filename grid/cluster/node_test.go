@@ -11,7 +11,10 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// Closing gossip does not wait for the library's probe of a member that is frozen or gone, which ends by its own timeout.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+}
 
 // alone opens a grid of one member in memory, closed with the test.
 func alone(t *testing.T, cfg NodeConfig) *localNode {

@@ -16,6 +16,13 @@ const (
 	maxWaiting = 1 << 16
 	// maxWaitingBytes limits the queue by size.
 	maxWaitingBytes = 64 << 20
+
+	// A leader waits for more commands if a round and its backlog have at least minCommandsToGather, and the backlog has
+	// fewer than fullRound, over which a round's own cost hardly counts. It waits for half as long as the round took,
+	// within these bounds. An idle process sleeps for a millisecond at least, so it does not wait after a faster round.
+	minCommandsToGather          = 16
+	fullRound                    = 128
+	minGatherTime, maxGatherTime = time.Millisecond, 4 * time.Millisecond
 )
 
 // Caller is who waits for the outcome of a command.
@@ -43,6 +50,7 @@ type proposalQueue struct {
 		items  []queuedCommand // items before head have been taken
 		head   int
 		bytes  int
+		wanted int // the length at which put ends gather
 		nudged bool
 		closed bool
 	}
@@ -62,7 +70,7 @@ func (q *proposalQueue) put(w queuedCommand) error {
 	}
 	q.mu.items = append(q.mu.items, w)
 	q.mu.bytes += len(w.command)
-	if q.lenLocked() == 1 {
+	if n := q.lenLocked(); n == 1 || n == q.mu.wanted {
 		signal(q.wake)
 	}
 	return nil
@@ -113,6 +121,33 @@ func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queue
 	batch = append(batch[:0], items[:n]...)
 	q.dropLocked(n)
 	return batch
+}
+
+// gather delays the next round under load, so that it carries more commands (a commit delay). A round of done commands has
+// just ended, and backlog others arrived meanwhile. Without a delay those two sets of callers would take turns, and pay for
+// a round each. So gather waits until the first have submitted again. It returns at once if there is no backlog.
+func (q *proposalQueue) gather(done, backlog int, took time.Duration) {
+	wait := min(took/2, maxGatherTime)
+	if backlog == 0 || done+backlog < minCommandsToGather || wait < minGatherTime {
+		return
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	for q.lacks(min(done+backlog, fullRound)) {
+		select {
+		case <-q.wake:
+		case <-timer.C:
+			return
+		}
+	}
+}
+
+// lacks reports whether the queue is open and has fewer than n commands. put then signals when it has n.
+func (q *proposalQueue) lacks(n int) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.mu.wanted = n
+	return !q.mu.closed && !q.mu.nudged && q.lenLocked() < n
 }
 
 // idle reports whether the queue is open and has nothing for take.
@@ -227,7 +262,9 @@ func (g *Group) propose() {
 			}
 			return w.dropped
 		})
+		began := time.Now()
 		replies, err := g.proposeNext(&f, batch, &p)
+		backlog, took := g.queue.len(), time.Since(began)
 		for i, w := range batch {
 			if err != nil {
 				w.done(nil, err)
@@ -236,6 +273,7 @@ func (g *Group) propose() {
 			}
 		}
 		clear(batch)
+		g.queue.gather(len(batch), backlog, took)
 	}
 	for _, w := range g.queue.remaining() {
 		w.done(nil, ErrGroupClosed)

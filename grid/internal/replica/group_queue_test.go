@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -51,5 +52,40 @@ func TestQueueDropsAbandonedCommands(t *testing.T) {
 	}
 	if rest := q.take(nil, 2, 1000); !slices.Equal(dropped, []bool{true, false, true, false}) || len(rest) != 1 || backlogs != 1 || q.mu.bytes != 0 {
 		t.Errorf("dropped %v, then %d commands; %d backlogs", dropped, len(rest), backlogs)
+	}
+}
+
+// A leader with a backlog waits until the callers of its last round have submitted again, for at most half of that round. It
+// never waits without a backlog, for a few callers, or after a fast round.
+func TestALeaderGathersOnlyUnderLoad(t *testing.T) {
+	const think = 500 * time.Microsecond
+	for _, c := range []struct {
+		done, backlog, returning int
+		took, want               time.Duration
+	}{
+		{done: 20, backlog: 10, returning: 20, took: 4 * time.Millisecond, want: think},
+		{done: 20, backlog: 10, returning: 19, took: 4 * time.Millisecond, want: 2 * time.Millisecond},
+		{done: 20, backlog: 10, took: time.Second, want: maxGatherTime},
+		{done: 20, returning: 20, took: time.Second},
+		{done: 2, backlog: 2, took: time.Second},
+		{done: 20, backlog: fullRound, took: time.Second},
+		{done: 20, backlog: 10, took: time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := newProposalQueue()
+			put := func(n int) {
+				for range n {
+					if err := q.put(queuedCommand{command: []byte("x")}); err != nil {
+						t.Error(err)
+					}
+				}
+			}
+			put(c.backlog)
+			defer time.AfterFunc(think, func() { put(c.returning) }).Stop()
+			began := time.Now()
+			if q.gather(c.done, c.backlog, c.took); time.Since(began) != c.want {
+				t.Errorf("%+v: waited %v", c, time.Since(began))
+			}
+		})
 	}
 }
