@@ -3,6 +3,7 @@ package grid
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -15,19 +16,25 @@ import (
 // may use, the sequence is behind the rows, or the grid is below level 15. In a secured grid it takes the right write on
 // the whole space.
 func (g *Grid) NextIDs(ctx context.Context, spaceName string, n int) ([]int64, error) {
+	return g.nextIDs(ctx, spaceName, n, nil)
+}
+
+func (g *Grid) nextIDs(ctx context.Context, spaceName string, n int, near *space.PartitionID) ([]int64, error) {
 	var self MemberID
 	if g.node != nil {
 		self = g.node.Name()
 	}
-	return g.handle.NextIDs(ctx, self, spaceName, n)
+	return g.handle.NextIDs(ctx, self, spaceName, n, near)
 }
 
 // NextID returns an id for a new entry. It blocks and fails as [Grid.NextIDs] does.
-func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
+func (s *Space[T]) NextID(ctx context.Context) (int64, error) { return s.nextID(ctx, nil) }
+
+func (s *Space[T]) nextID(ctx context.Context, near *space.PartitionID) (int64, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
-	ids, err := s.g.NextIDs(ctx, s.def.Name, 1)
+	ids, err := s.g.nextIDs(ctx, s.def.Name, 1, near)
 	if err != nil {
 		return 0, err
 	}
@@ -35,7 +42,8 @@ func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
 }
 
 // NextID is [Space.NextID] in a transaction or a handler. The id is not part of the transaction: an attempt that
-// aborts leaves a gap, and the next attempt gets another id.
+// aborts leaves a gap, and the next attempt gets another id. Like [Tx.NewUUID], it prefers an id whose entry is stored on
+// the same members as the transaction's others. It skips no id for that, so it may return any.
 func (v TxSpace[T]) NextID() (int64, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return 0, err
@@ -44,5 +52,8 @@ func (v TxSpace[T]) NextID() (int64, error) {
 	if v.tx.source.asGrid() == nil {
 		ctx = access.With(ctx, nil) // a handler has the member's rights
 	}
-	return v.s.NextID(ctx)
+	if state, home := v.tx.home(); state != nil {
+		return v.s.nextID(ctx, &home)
+	}
+	return v.s.nextID(ctx, nil)
 }

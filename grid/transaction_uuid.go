@@ -13,17 +13,17 @@ import (
 // transaction has used. A commit that involves no other members takes one round instead of three. Each run of a
 // transaction gets other UUIDs. NewUUID does not block.
 func (tx *Tx) NewUUID() string {
-	state, home := tx.homeGroup()
+	state, home := tx.home()
 	for {
 		id := drawUUID()
-		if state == nil || state.Table[space.PartitionOf(id[:], len(state.Table))] == home {
+		if state == nil || state.Table[space.PartitionOf(id[:], len(state.Table))] == state.Table[home] {
 			return string(id[:])
 		}
 	}
 }
 
-// homeGroup returns the group in which the transaction would best insert an entry. The state is nil if any will do.
-func (tx *Tx) homeGroup() (*control.State, control.GroupID) {
+// home returns a partition of the group in which the transaction would best insert an entry. The state is nil if any will do.
+func (tx *Tx) home() (*control.State, space.PartitionID) {
 	var g *Grid
 	if s := tx.source.asGrid(); s != nil {
 		g = s.g
@@ -36,9 +36,9 @@ func (tx *Tx) homeGroup() (*control.State, control.GroupID) {
 	switch state := g.unguarded.State(); {
 	case len(state.Groups) < 2:
 	case tx.handler != nil:
-		return state, state.Table[tx.handler.call.Partition]
+		return state, tx.handler.call.Partition
 	case len(tx.order) > 0:
-		return state, state.Table[tx.order[0].partition]
+		return state, tx.order[0].partition
 	}
 	return nil, 0
 }

@@ -11,8 +11,12 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/processingunit"
+	"github.com/spacegrid/spacegrid/reader/postgres"
 )
 
 // Writes without a key take ids from the table's sequence, so they never collide with SQL inserts.
@@ -93,6 +97,33 @@ func TestIDsInTransactions(t *testing.T) {
 	}
 	writing.Wait()
 	s.wantInTable("SELECT count(DISTINCT parent) FROM lines JOIN notes ON notes.id = parent", strconv.Itoa(2*writers*each))
+}
+
+// With several groups, a transaction draws ids of the group of the entry that it has read.
+func TestIDsFallIntoTheGroupOfTheirTransaction(t *testing.T) {
+	const draws = 600
+	s := openShop(t, postgres.Shared.Server(t), "CREATE TABLE notes (id serial PRIMARY KEY, text text)", grid.Config{Groups: 2})
+	s.read("{table: notes, owner: grid}")
+	notes, table := spaceOf[note](s, "notes"), engine.Router(s.g).State().Table
+	groupOf := func(key string) cluster.GroupID { return table[space.PartitionOf([]byte(key), len(table))] }
+	own, seen := 0, map[int64]bool{}
+	for i := range draws {
+		key := "item" + strconv.Itoa(i)
+		s.must(s.g.Transact(s.bounded(), func(tx *grid.Tx) error {
+			if err := tx.Write("default", grid.Entry{Key: []byte(key), Value: []byte("sold")}); err != nil {
+				return err
+			}
+			id, err := notes.In(tx).NextID()
+			if seen[id] = true; groupOf(strconv.FormatInt(id, 10)) == groupOf(key) {
+				own++
+			}
+			return errors.Join(err, notes.In(tx).Write(note{ID: int(id)}))
+		}))
+	}
+	if len(seen) < draws || own < draws*3/4 { // by chance, half would
+		t.Errorf("%d transactions drew %d ids, %d of their own group", draws, len(seen), own)
+	}
+	s.wantInTable("SELECT count(*) FROM notes", strconv.Itoa(draws))
 }
 
 // A reserve outlasts a crash of the database, which does not give its ids out again. Its end raises an alarm, and every

@@ -28,10 +28,14 @@ type IDRequest struct {
 	Do    string `json:"do"`
 	Space string `json:"space"`
 	Count int    `json:"count"`
+	// Near asks for ids whose entries are in the group of this partition, if there are any.
+	Near *space.PartitionID `json:"near,omitempty"`
+	// Block says that a member asks, to fill its block for that group.
+	Block bool `json:"block,omitempty"`
 }
 
-// NextIDs implements grid.Grid.NextIDs. self is the member in this process, or empty.
-func (h *Handle) NextIDs(ctx context.Context, self control.MemberID, spaceName string, n int) ([]int64, error) {
+// NextIDs implements grid.Grid.NextIDs. self is the member in this process, or empty, and near is IDRequest.Near.
+func (h *Handle) NextIDs(ctx context.Context, self control.MemberID, spaceName string, n int, near *space.PartitionID) ([]int64, error) {
 	if n < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%d ids cannot be drawn", n)}
 	}
@@ -40,7 +44,7 @@ func (h *Handle) NextIDs(ctx context.Context, self control.MemberID, spaceName s
 	}
 	var ids []int64
 	for len(ids) < n {
-		more, err := h.askForIDs(ctx, self, IDRequest{Do: DoIDs, Space: spaceName, Count: min(n-len(ids), MaxIDsPerRequest)})
+		more, err := AskForIDs(ctx, h.Router, self, IDRequest{Do: DoIDs, Space: spaceName, Count: min(n-len(ids), MaxIDsPerRequest), Near: near})
 		if err != nil {
 			return nil, err
 		}
@@ -49,10 +53,10 @@ func (h *Handle) NextIDs(ctx context.Context, self control.MemberID, spaceName s
 	return ids, nil
 }
 
-// askForIDs asks the members in turn until one answers. Asking again is safe: a lost answer only leaves a gap.
-func (h *Handle) askForIDs(ctx context.Context, self control.MemberID, q IDRequest) (ids []int64, err error) {
+// AskForIDs asks the members in turn until one answers, beginning with self. Asking again is safe: a lost answer only leaves a gap.
+func AskForIDs(ctx context.Context, r Router, self control.MemberID, q IDRequest) (ids []int64, err error) {
 	var members []control.MemberID
-	known := h.Router.State().Members
+	known := r.State().Members
 	for i := range known {
 		if m := &known[i]; m.ID == self {
 			members = slices.Insert(members, 0, self)
@@ -62,7 +66,7 @@ func (h *Handle) askForIDs(ctx context.Context, self control.MemberID, q IDReque
 	}
 	err = errors.New("the grid has no active member")
 	for _, member := range members {
-		if ids, err = h.askMemberForIDs(ctx, member, q); err == nil || isAnswer(err) {
+		if ids, err = askMemberForIDs(ctx, r, member, q); err == nil || isAnswer(err) {
 			return ids, err
 		}
 		if ctx.Err() != nil {
@@ -79,14 +83,14 @@ func isAnswer(err error) bool {
 	return refused || errors.Is(err, access.ErrDenied) || errors.Is(err, access.ErrLogin) || errors.Is(err, rpc.ErrAfterClose)
 }
 
-func (h *Handle) askMemberForIDs(ctx context.Context, member control.MemberID, q IDRequest) ([]int64, error) {
+func askMemberForIDs(ctx context.Context, r Router, member control.MemberID, q IDRequest) ([]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, idRequestTimeout)
 	defer cancel()
 	request, err := json.Marshal(q)
 	if err != nil {
 		return nil, fmt.Errorf("grid: ask for ids: %w", err)
 	}
-	svc, err := h.Router.Member(ctx, member)
+	svc, err := r.Member(ctx, member)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -29,19 +30,43 @@ type idSource struct {
 	space  space.ID
 	reader uint64
 	config string
+	group  cluster.GroupID // as in idBlockKey
+}
+
+// idBlockKey identifies a block. The group is 0 for one that has ids of all groups.
+type idBlockKey struct {
+	space space.ID
+	group cluster.GroupID
+}
+
+// idWish says which ids to take.
+type idWish struct {
+	count int
+	// fits, if set, selects the preferred ids, of which about one in odds is. Others are taken only from a block that has
+	// twice as many ids as it should need, or cannot grow.
+	fits func(id int64) bool
+	odds int
+}
+
+// choice is the size from which a block has to do.
+func (w *idWish) choice() int {
+	if w.fits == nil {
+		return w.count
+	}
+	return 2 * w.count * w.odds
 }
 
 // drawFunc returns 1 to n ids that nobody else gets.
 type drawFunc func(ctx context.Context, n int) ([]int64, error)
 
 // idBlocks hands out ids from blocks that it has drawn from reserves or sequences. It prefetches the next block when half of
-// one is used, so a request rarely waits for the database. A space has one draw in flight at a time. The zero
+// one is used, so a request rarely waits for the database. A block has one draw in flight at a time. The zero
 // value is ready.
 type idBlocks struct {
 	drawing sync.WaitGroup
 
 	mu     sync.Mutex
-	blocks map[space.ID]*idBlock
+	blocks map[idBlockKey]*idBlock
 	draws  map[*idDraw]struct{} // in flight
 	closed bool
 }
@@ -64,6 +89,28 @@ func (l *idList) take(n int) (ids []int64) {
 	return ids
 }
 
+// takeFitting removes and returns the first ids that fit a wish, or nil if there are too few. With orOthers, the oldest
+// ids make up for those that are missing.
+func (l *idList) takeFitting(w *idWish, orOthers bool) []int64 {
+	if w.fits == nil {
+		return l.take(w.count)
+	}
+	var fitting, others idList
+	for _, id := range *l {
+		if len(fitting) < w.count && w.fits(id) {
+			fitting = append(fitting, id)
+		} else {
+			others = append(others, id)
+		}
+	}
+	if len(*l) < w.count || len(fitting) < w.count && !orOthers {
+		return nil
+	}
+	fitting = append(fitting, others.take(w.count-len(fitting))...)
+	*l = others
+	return fitting
+}
+
 // idDraw is one query. The lock of idBlocks guards ended and err.
 type idDraw struct {
 	cancel context.CancelFunc
@@ -72,12 +119,12 @@ type idDraw struct {
 	err    error
 }
 
-// take returns n ids. It blocks for up to idWait if the block has fewer.
-func (b *idBlocks) take(ctx context.Context, from idSource, n int, draw drawFunc) ([]int64, error) {
+// take returns ids. It blocks for up to idWait if the block has too few.
+func (b *idBlocks) take(ctx context.Context, from idSource, w *idWish, draw drawFunc) ([]int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, idWait)
 	defer cancel()
 	for {
-		ids, drawn, err := b.tryTake(ctx, from, n, draw)
+		ids, drawn, err := b.tryTake(ctx, from, w, draw)
 		if ids != nil || err != nil {
 			return ids, err
 		}
@@ -90,23 +137,24 @@ func (b *idBlocks) take(ctx context.Context, from idSource, n int, draw drawFunc
 }
 
 // tryTake returns the ids, or else an error or a channel that is closed when it is worth trying again.
-func (b *idBlocks) tryTake(ctx context.Context, from idSource, n int, draw drawFunc) (ids []int64, drawn <-chan struct{}, err error) {
+func (b *idBlocks) tryTake(ctx context.Context, from idSource, w *idWish, draw drawFunc) (ids []int64, drawn <-chan struct{}, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
 		return nil, nil, errIDsClosed
 	}
 	if b.blocks == nil {
-		b.blocks, b.draws = map[space.ID]*idBlock{}, map[*idDraw]struct{}{}
+		b.blocks, b.draws = map[idBlockKey]*idBlock{}, map[*idDraw]struct{}{}
 	}
-	block := b.blocks[from.space]
+	key := idBlockKey{from.space, from.group}
+	block := b.blocks[key]
 	if block == nil || block.source != from {
 		block = &idBlock{source: from, size: minIDBlock}
-		b.blocks[from.space] = block
+		b.blocks[key] = block
 	}
-	ids = block.ids.take(n)
+	ids = block.ids.takeFitting(w, len(block.ids) >= w.choice() || block.last != nil && block.last.err != nil)
 	if (ids == nil || len(block.ids) < block.size/2) && block.mayDraw() {
-		b.startDraw(ctx, block, n, draw)
+		b.startDraw(ctx, block, min(w.choice(), maxIDBlock), draw)
 	}
 	if ids != nil {
 		return ids, nil, nil

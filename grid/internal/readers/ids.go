@@ -44,7 +44,11 @@ func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) 
 			Hint: "nothing was written; spacegrid doctor shows why",
 		}
 	}
-	ids, err := m.ids.take(ctx, idSource{def.ID, reader.Number, reader.Config}, q.Count, func(ctx context.Context, n int) ([]int64, error) {
+	from := idSource{space: def.ID, reader: reader.Number, config: reader.Config}
+	if ids := m.takeNear(ctx, from, &q); ids != nil {
+		return ids, nil
+	}
+	ids, err := m.ids.take(ctx, from, wishOf(m.router.State(), &q), func(ctx context.Context, n int) ([]int64, error) {
 		return m.drawIDs(ctx, reader, def, n)
 	})
 	switch {
