@@ -62,7 +62,9 @@ type Config struct {
 	Groups int
 	// Resize grows the grid by two members and shrinks it again under the faults, which go on until it has its first
 	// size again. It needs DefaultMembers, no Groups, and a column that [Column.AllowsResize].
-	Resize  bool
+	Resize bool
+	// Grow has Resize go through lab.GrowthSizes instead.
+	Grow    bool
 	Clients int
 	Rate    float64
 	MinRate float64
@@ -196,9 +198,13 @@ func openLab(ctx context.Context, c *Config, diskBytes int64) (*lab.Lab, error) 
 	if _, calls := c.Workload.(*workload.Atomicity); calls {
 		command = []string{"chaos", MemberCommand}
 	}
+	var sizes []int
+	if c.Grow {
+		sizes = lab.GrowthSizes()
+	}
 	l, err := lab.Open(ctx, lab.Config{
 		Folder: folder, Binary: c.Binary, Command: command, Members: c.Members, Groups: c.Groups, DiskBytes: diskBytes, Doors: true, Logger: c.Logger,
-		Resizable: c.Resize, Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
+		Resizable: c.Resize, Sizes: sizes, Flags: append([]string{"--durability", "disk", "--log-level", "warn"}, c.Flags...),
 	})
 	if err != nil {
 		return nil, err

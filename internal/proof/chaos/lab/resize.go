@@ -28,6 +28,9 @@ const (
 	resizePoll = 250 * time.Millisecond
 )
 
+// GrowthSizes are the [Config.Sizes] at which the default policy has a member without data, two groups, and three.
+func GrowthSizes() []int { return []int{4, 6, 9} }
+
 // joiners returns how many members a Resizer adds.
 func (c *Config) joiners() int {
 	if len(c.Sizes) > 0 {

@@ -37,9 +37,10 @@ var (
 	released   = flag.String("oracle.released", "", "the program of release 0.5.0, from which a running sink changes over")
 	faultPause = flag.Duration("oracle.pause", 2*time.Second, "the time between two faults")
 	sumReads   = flag.Int("oracle.sums", 1000, "how often the sum is read under transfers, over all grids")
+	grow       = flag.Bool("oracle.grow", false, "read the sum in a grid that grows from 3 members to 4, 6 and 9, and shrinks again")
 )
 
-// gridShape is a number of members and of raft groups.
+// gridShape is a number of members and of raft groups. With 0 groups, the grid grows and shrinks under the default policy.
 type gridShape struct{ members, groups int }
 
 var gridShapes = []gridShape{{3, 1}, {5, 3}}
@@ -49,9 +50,11 @@ func (s gridShape) String() string { return fmt.Sprintf("members=%d,groups=%d", 
 // startShape starts a grid whose members' clocks are hours apart.
 func (r *rig) startShape(s gridShape) {
 	r.Helper()
-	r.members = labtest.Open(r.TB, lab.Config{
-		Members: s.members, Groups: s.groups, DiskBytes: -1, Env: []string{dsnEnv + "=" + r.dsn}, Flags: []string{"--partitions", "12"},
-	})
+	config := lab.Config{Members: s.members, Groups: s.groups, DiskBytes: -1, Env: []string{dsnEnv + "=" + r.dsn}, Flags: []string{"--partitions", "12"}}
+	if s.groups == 0 {
+		config.Resizable, config.Sizes = true, lab.GrowthSizes()
+	}
+	r.members = labtest.Open(r.TB, config)
 	for i, m := range r.members.All() {
 		r.must(m.SetClock(time.Duration(i%3-1) * time.Hour))
 	}
@@ -78,6 +81,9 @@ func (r *rig) injectFaults(s gridShape, random *rand.Rand, sinks ...string) (sto
 			time.Sleep(faultTime)
 			return errors.Join(err, r.eachSink("resume", sinks))
 		case 2:
+			if s.groups == 0 { // its partitions move anyway
+				return nil
+			}
 			_, _ = r.try("scale", "move", strconv.Itoa(random.IntN(12)), strconv.Itoa(1+random.IntN(s.groups))) // it may be there already
 			return nil
 		}
@@ -269,7 +275,11 @@ func (r *rig) lines(sql string) (lines []string) {
 // While many clients transfer money and faults strike, no SELECT sees half a transfer, and each is written once.
 func TestSumNeverShowsHalfATransfer(t *testing.T) {
 	const accounts, clients = 200, 8
-	for _, shape := range gridShapes {
+	shapes := gridShapes
+	if *grow {
+		shapes = []gridShape{{members: 3}}
+	}
+	for _, shape := range shapes {
 		t.Run(shape.String(), func(t *testing.T) {
 			r := newRigOn(t, &killable)
 			r.exec(fmt.Sprintf(`CREATE TABLE accounts (id int PRIMARY KEY, n int); INSERT INTO accounts SELECT i, 0 FROM generate_series(1, %d) i;
@@ -287,7 +297,10 @@ func TestSumNeverShowsHalfATransfer(t *testing.T) {
 				})
 			}
 			stop := r.injectFaults(shape, rand.New(rand.NewPCG(rand.Uint64(), 0)), shopSink)
-			states := r.readSums(*sumReads / len(gridShapes))
+			resizing, states := labtest.Resize(t, r.members), 0
+			for more := true; more; more = resizing() {
+				states += r.readSums(*sumReads / len(gridShapes))
+			}
 			faults := stop()
 			load.Stop()
 			r.flush()

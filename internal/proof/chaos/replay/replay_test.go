@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
 )
 
@@ -47,7 +48,7 @@ func TestReplay(t *testing.T) {
 		t.Run(l.name, l.run)
 	}
 	if *grow {
-		l := layout{name: "grow", share: 1, rounds: roundsPerFault, members: 3, faults: true, resizes: true, growsTo: []int{4, 6, 9}}
+		l := layout{name: "grow", share: 1, rounds: roundsPerFault, members: 3, faults: true, resizes: true, growsTo: lab.GrowthSizes()}
 		t.Run(l.name, l.run)
 	}
 	if *founder != "" {

@@ -28,6 +28,15 @@ func faults() []Suite {
 			parts: cutAll(each(workloads, "@", 8*minute, "STEPS=matrix", "ARGS=--workload @ --seed $(SEED) --out= --page=")),
 		},
 		{
+			Name: "growth", About: "the serializability workload, the comparison with redis-server and ordered write-behind, while 3 members grow to 4, 6 and 9 and shrink again",
+			Kind: Long, Needs: append([]Need{redis, postgres}, lab...), Cores: Computes, Usual: 8 * minute, Builds: binary,
+			steps: runs(
+				sh("bin/spacegrid chaos run --workload atomicity --fault kill --grow"),
+				proof(chaos+"replay", "^TestReplay$/^grow$", uncached+"-replay.grow"),
+				proof(chaos+"pgreaders", "^TestSumNeverShowsHalfATransfer$", uncached+"-oracle.grow"),
+			),
+		},
+		{
 			Name: "chaos-resize", About: "the serializability workloads under kills, while 3 members grow to 5 and shrink again",
 			Kind: Long, Needs: lab, Cores: Waits, Usual: 5 * minute, Builds: binary,
 			steps: runs(

@@ -60,7 +60,8 @@ type flags struct {
 	under   time.Duration
 	strikes int
 	verbose bool
-	resize  bool // only of chaos run
+	// These are only of chaos run.
+	resize, grow bool
 }
 
 func (f *flags) register(c *cobra.Command) {
@@ -98,7 +99,7 @@ func (f *flags) model(a *cli.App) (chaos.Config, error) {
 	}
 	return chaos.Config{
 		Seed: f.seed, Binary: binary, Members: f.members, Groups: f.groups, Clients: f.clients, Rate: f.rate, MinRate: f.minRate,
-		Under: f.under, Strikes: f.strikes, Resize: f.resize, Logger: log,
+		Under: f.under, Strikes: f.strikes, Resize: f.resize || f.grow, Grow: f.grow, Logger: log,
 	}, nil
 }
 
@@ -203,8 +204,8 @@ func runCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if f.resize && (f.members != chaos.DefaultMembers || f.groups != 0 || !all[0].Column.AllowsResize()) {
-				return cli.Usagef("--resize: leave out --members and --groups, and give kills, power failures or none as --fault")
+			if (f.resize || f.grow) && (f.members != chaos.DefaultMembers || f.groups != 0 || !all[0].Column.AllowsResize()) {
+				return cli.Usagef("--resize, --grow: leave out --members and --groups, and give kills, power failures or none as --fault")
 			}
 			return matrix(c.Context(), a, &f, chaos.MatrixConfig{Pairs: all, Rounds: times}, "")
 		},
@@ -214,6 +215,7 @@ func runCommand(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&faults, "fault", "kill-leader", "what is done to the cluster: a family, one fault, several joined by + to be drawn from, or none")
 	c.Flags().IntVar(&times, "times", 1, "how many runs, each with the next seed")
 	c.Flags().BoolVar(&f.resize, "resize", false, "grow from 3 members to 5 and shrink again; the faults go on until that is done")
+	c.Flags().BoolVar(&f.grow, "grow", false, "the same, through 4, 6 and 9 members with as few groups as spread the data")
 	return c
 }
 
