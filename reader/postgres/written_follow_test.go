@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/reader/postgres"
@@ -109,6 +111,27 @@ func (o *owned) converge() {
 			o.Errorf("%+v", c)
 		}
 	}
+}
+
+// The reader's host holds no replica of some partitions. Their entries get what a trigger computes all the same, and a row
+// never undoes a later write.
+func TestFollowingPartitionsOfOtherMembers(t *testing.T) {
+	t.Parallel()
+	const keys, rounds = 16, 30
+	dsn := postgres.Shared.Server(t).NewDatabase(t)
+	c := gridtest.New(t, 2, configureOwned, func(c *grid.Config) { c.Groups, c.Copies = 2, 1 })
+	o := newWritten(t, c.Dial(), dsn, fmt.Sprintf(`CREATE TABLE t (id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (2 * n) STORED);
+		INSERT INTO t SELECT i, 0 FROM generate_series(1, %d) i`, keys), "{table: t, owner: grid, follow: true}")
+	for range rounds {
+		for key := range keys {
+			o.must(o.change(strconv.Itoa(key+1), grid.Add("n", 1)))
+		}
+	}
+	o.converge()
+	for key := range keys {
+		o.wantEntry(strconv.Itoa(key+1), fmt.Sprintf(`{"id": %d, "n": %d, "twice": %d}`, key+1, rounds, 2*rounds))
+	}
+	o.remove()
 }
 
 // With follow, entries get what SQL and cascades do to their rows, keep the writes that are on their way, and send

@@ -162,11 +162,12 @@ func (r *run) attempt(ctx context.Context) error {
 	defer watching.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	bootstraps := r.bootstraps()
+	groups := r.router.State().Groups
 	watching.Go(func() {
 		// An idle reader writes nothing, so its compare-and-set would not notice a restored partition.
 		for backoff.Pause(ctx, probeEvery) {
-			if r.bootstraps() != bootstraps {
+			before := groups
+			if groups = r.router.State().Groups; bootstrappedAgain(before, groups) {
 				cancel(errRestored)
 			} else if r.progress.outdated() {
 				cancel(source.ErrTablesChanged)
@@ -180,13 +181,14 @@ func (r *run) attempt(ctx context.Context) error {
 	return err
 }
 
-// bootstraps counts how often groups have been given a first state.
-func (r *run) bootstraps() (n uint64) {
-	groups := r.router.State().Groups
-	for i := range groups {
-		n += groups[i].Bootstrap.Attempt
+// bootstrappedAgain reports whether a group that served has been given a new first state. A group that is added has none to lose.
+func bootstrappedAgain(before, after []cluster.Group) bool {
+	for i := range min(len(before), len(after)) {
+		if before[i].Stage == cluster.Serving && before[i].Bootstrap.Attempt != after[i].Bootstrap.Attempt {
+			return true
+		}
 	}
-	return n
+	return false
 }
 
 func (r *run) work(ctx context.Context, db *database) error {

@@ -22,6 +22,9 @@ var errMoved = errors.New("cluster: the member no longer holds the partition")
 //
 // An interrupted snapshot restarts with a FollowReset.
 func (r *Router) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {
+	if r.cfg.Local != nil { // what a member does with a change must not depend on whether it has a replica
+		ctx = rpc.WithNumberedFields(ctx)
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// The lock is a channel, not a mutex: send may block indefinitely, and a goroutine that waits for

@@ -396,7 +396,8 @@ func parseFollow(b []byte) (FollowRequest, error) {
 	return r, p.End()
 }
 
-func appendFollowItem(dst []byte, it *FollowItem) []byte {
+// appendFollowItem leaves out the numbered fields of changes unless the client has asked for them, since early ones know none.
+func appendFollowItem(dst []byte, it *FollowItem, numbered bool) []byte {
 	dst = append(dst, byte(it.Kind))
 	dst = binary.AppendUvarint(dst, uint64(it.Partition))
 	dst = binary.AppendUvarint(dst, uint64(it.Space))
@@ -406,7 +407,10 @@ func appendFollowItem(dst []byte, it *FollowItem) []byte {
 	dst = appendEntries(dst, it.Entries)
 	dst = binary.AppendUvarint(dst, uint64(len(it.Changes)))
 	for i := range it.Changes {
-		c := it.Changes[i].Bare() // a Follow request does not say which level its client supports
+		c := it.Changes[i]
+		if !numbered {
+			c = c.Bare()
+		}
 		dst = wire.AppendBytes(dst, c.Append(nil))
 	}
 	return dst

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -12,20 +13,43 @@ import (
 
 const followFrameBytes = 4 << 20
 
-var errNoStructures = errors.New("cluster: the member knows no structures")
+// The flags with which a request of CallFollowStructures begins.
+const (
+	followElements = 1 << iota
+	// followNumbered asks for the numbered fields of changes, by which a member tells a client's write from a reader's, orders it
+	// for a sink, and names its event. Members of 0.6.0 take the flag for malformed.
+	followNumbered
+)
+
+var (
+	errNoStructures = errors.New("cluster: the member knows no structures")
+	errNoNumbered   = errors.New("cluster: the member sends no numbered fields")
+)
+
+type numberedKey struct{}
+
+// WithNumberedFields returns a context in which Remote.Follow delivers changes as a replica in this process would.
+func WithNumberedFields(ctx context.Context) context.Context {
+	return context.WithValue(ctx, numberedKey{}, true)
+}
 
 // serveFollow answers a stream of either kind.
 func (s *Server) serveFollow(ctx context.Context, kind uint8, body []byte, send func([]byte) error) error {
-	each := func(it FollowItem) error { return send(appendFollowItem(nil, asBytes(&it))) }
-	p, elements := wire.NewParser(body), false
+	each := func(it FollowItem) error { return send(appendFollowItem(nil, asBytes(&it), false)) }
+	p, flags := wire.NewParser(body), byte(0)
 	if kind == CallFollowStructures {
-		each, elements = func(it FollowItem) error { return sendInFrames(appendFollowItem([]byte{0}, &it), send) }, p.Bool()
+		if flags = p.Byte(); flags > followElements|followNumbered {
+			return Malformed(wire.ErrMalformed)
+		}
+		each = func(it FollowItem) error {
+			return sendInFrames(appendFollowItem([]byte{0}, &it, flags&followNumbered != 0), send)
+		}
 	}
 	req, err := parseFollow(p.Rest())
 	if err != nil {
 		return Malformed(err)
 	}
-	req.Elements = elements
+	req.Elements = flags&followElements != 0
 	if err := s.Service.Follow(ctx, req, each); err != nil {
 		return ToWire(err)
 	}
@@ -61,7 +85,17 @@ func asBytes(it *FollowItem) *FollowItem {
 
 // Follow implements Service.
 func (r *Remote) Follow(ctx context.Context, req FollowRequest, send func(FollowItem) error) error {
-	err := r.follow(ctx, CallFollowStructures, appendFollow(wire.AppendBool(nil, req.Elements), &req), send)
+	var flags byte
+	if req.Elements {
+		flags = followElements
+	}
+	err := errNoNumbered
+	if ctx.Value(numberedKey{}) != nil {
+		err = r.follow(ctx, CallFollowStructures, appendFollow([]byte{flags | followNumbered}, &req), send)
+	}
+	if errors.Is(err, errNoNumbered) {
+		err = r.follow(ctx, CallFollowStructures, appendFollow([]byte{flags}, &req), send)
+	}
 	if errors.Is(err, errNoStructures) {
 		return r.follow(ctx, CallFollow, appendFollow(nil, &req), send)
 	}
@@ -76,6 +110,8 @@ func receiveItem(ctx context.Context, kind uint8, recv func(context.Context) ([]
 		switch {
 		case kind == CallFollowStructures && said != nil && strings.HasPrefix(said.Message, "unknown stream"):
 			return nil, errNoStructures
+		case kind == CallFollowStructures && said != nil && strings.HasPrefix(said.Message, "malformed request"):
+			return nil, fmt.Errorf("%w: %w", errNoNumbered, FromWire(err))
 		case err != nil || kind == CallFollow || len(b) == 0:
 			return b, FromWire(err)
 		case b[0] == 0 && item == nil:

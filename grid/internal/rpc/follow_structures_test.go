@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 
@@ -48,5 +49,47 @@ func TestFollowAcrossReleases(t *testing.T) {
 		}
 		conn.Close()
 		mux.Close()
+	}
+}
+
+// oneLabel is a service whose stream has one change with a numbered field.
+type oneLabel struct{ Service }
+
+func (oneLabel) Follow(_ context.Context, _ FollowRequest, send func(FollowItem) error) error {
+	return send(FollowItem{Kind: FollowChanges, Changes: []space.Change{{Op: space.Removed, Extra: []byte{32, 1, 2}}}})
+}
+
+// Numbered fields are sent if they are asked for. A member of 0.6.0 refuses that, and is asked again without.
+func TestFollowWithNumberedFields(t *testing.T) {
+	for _, c := range []struct{ asks, knows bool }{{true, true}, {true, false}, {false, true}} {
+		n, server := wire.NewNetwork(), &Server{Service: oneLabel{}}
+		l, err := n.Listen("m1:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		mux := wire.NewMux(l, wire.MuxConfig{})
+		mux.Handle(wire.PurposeSink, wire.NewServer(wire.ServerConfig{Stream: func(ctx context.Context, kind uint8, body []byte, send func([]byte) error) error {
+			if !c.knows && body[0] > followElements {
+				body = body[:0]
+			}
+			return server.Stream(ctx, kind, body, send)
+		}}).Serve)
+		ctx := t.Context()
+		conn, err := wire.Connect(ctx, n.Dialer("client"), "m1:1", wire.PurposeSink, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.asks {
+			ctx = WithNumberedFields(ctx)
+		}
+		var got []bool
+		err = NewRemote(conn).Follow(ctx, FollowRequest{}, func(it FollowItem) error {
+			got = append(got, it.Changes[0].Extra != nil)
+			return nil
+		})
+		if !slices.Equal(got, []bool{c.asks && c.knows}) {
+			t.Errorf("%+v: numbered fields: %v, and then %v", c, got, err)
+		}
+		_ = errors.Join(conn.Close(), mux.Close())
 	}
 }

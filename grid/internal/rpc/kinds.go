@@ -28,7 +28,7 @@ const (
 	CallSnapshot  uint8 = 27 // a snapshot.Request; from LevelSnapshots on
 
 	// CallFollowStructures is CallFollow for a client that knows structures. The request begins with
-	// FollowRequest.Elements. An item is cut into frames, since the elements of one command may exceed one. Each frame
+	// a byte of flags. An item is cut into frames, since the elements of one command may exceed one. Each frame
 	// begins with whether another follows.
 	//
 	// A client tries it first and falls back to CallFollow, because the level may be raised while a stream is open.
