@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +34,9 @@ func checkGroups(v *overview.View) finding {
 	f := finding{"groups", foundOK, strconv.Itoa(groups)}
 	switch preferOne := v.GroupPolicy == scale.PreferOne; {
 	case v.GroupPolicy == scale.Fewest && groups > size.Fewest():
-		f.Says += ", to spread the data; they merge when every member would need less than a third of its memory: spacegrid scale status"
+		f.Says += ", to spread the data; they merge when every member would need less than a third of its memory, and lost ones are removed: spacegrid scale status"
+	case v.GroupPolicy == scale.Fewest && groups > 1 && size.Zoned && slices.Contains(slices.Collect(maps.Values(partitionsHeld(v))), int64(size.Partitions)):
+		f.Says += ", but a member holds all data; give the zones equally many members"
 	case v.GroupPolicy == scale.Fewest:
 		f.Says += ", as few as spread the data"
 	case holdAll && groups > 1 && (preferOne || v.GroupPolicy == "1"):
@@ -63,8 +66,8 @@ func fewerGroups(v *overview.View) string {
 	return scale.ChooseFewest
 }
 
-// checkData says how much of the data each member holds. Members with equal shares are named together.
-func checkData(v *overview.View) finding {
+// partitionsHeld returns how many partitions each member has a replica of.
+func partitionsHeld(v *overview.View) map[string]int64 {
 	held := map[string]int64{}
 	for _, g := range v.Groups {
 		partitions := int64(0)
@@ -77,8 +80,13 @@ func checkData(v *overview.View) finding {
 			held[r.Member] += partitions
 		}
 	}
+	return held
+}
+
+// checkData says how much of the data each member holds. Members with equal shares are named together.
+func checkData(v *overview.View) finding {
 	var shares []int
-	names := map[int][]string{}
+	held, names := partitionsHeld(v), map[int][]string{}
 	for _, m := range v.Members {
 		share := scale.Percent(held[m.Name], int64(len(v.Partitions)))
 		shares, names[share] = append(shares, share), append(names[share], m.Name)

@@ -154,7 +154,7 @@ func holdingLines(s *scale.Status) (lines []string) {
 		switch {
 		case m.Share > 0:
 			line += fmt.Sprintf(" (%s)", humanize.IBytes(uint64(m.Bytes)))
-		case m.State == scale.Active && len(m.Replicas) == 0:
+		case m.State == scale.Active && m.AwaySince.IsZero() && len(m.Replicas) == 0:
 			line += " (it serves ports, runs units, and can replace a lost member)"
 		}
 		if m.MaxMemory > 0 {

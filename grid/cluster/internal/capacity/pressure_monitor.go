@@ -20,6 +20,8 @@ const (
 	// as long as that took.
 	collectEvery = time.Second
 	collectRest  = 10
+	// collectAfterLeaving is for how long it also does so once a partition has left, whose last readers end meanwhile.
+	collectAfterLeaving = 2 * collectEvery
 )
 
 // pressureMonitor measures this member's memory and disk, and publishes their levels. It runs on one goroutine.
@@ -33,6 +35,8 @@ type pressureMonitor struct {
 	collect   chan struct{}             // capacity 1
 	collected atomic.Pointer[time.Time] // when the last collection that it asked for began
 	fullSince time.Time                 // since when memory measures at budget.Full or above; zero if it does not
+	hosted    int                       // partitions, at the last measurement
+	left      time.Time                 // when that number has last fallen
 }
 
 // startPressureMonitor starts the goroutines of a member that has a limit. It measures once before it returns.
@@ -93,6 +97,7 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 }
 
 func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
+	m.collectAfterMoves()
 	collected := *m.collected.Load()
 	needed = m.n.neededMemory()
 	if level = budget.MemoryLevelWithPending(m.n.cfg.MaxMemory, needed, m.n.node.PendingBytes(), m.own.Memory); level < budget.Full {
@@ -109,6 +114,21 @@ func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
 		return needed, budget.High
 	}
 	return needed, level
+}
+
+// collectAfterMoves asks for collections when partitions have left. Until then the member seems as full as before, and is given
+// no other data.
+func (m *pressureMonitor) collectAfterMoves() {
+	hosted := 0
+	for h := range m.n.cfg.Groups {
+		hosted += len(h.FSM.All())
+	}
+	if hosted < m.hosted {
+		m.left = time.Now()
+	}
+	if m.hosted = hosted; time.Since(m.left) < collectAfterLeaving {
+		wake.Signal(m.collect)
+	}
 }
 
 func (m *pressureMonitor) collectGarbage() {
