@@ -20,8 +20,10 @@ import (
 const (
 	// clocksFormat is the first byte of the record store.MetaClocks.
 	clocksFormat = 1
-	// sortBytes is how much of a space is sorted and written at a time.
-	sortBytes = 16 << 20
+	// defaultSortBytes is how much of a space is sorted and written at a time. An entry counts with entryBytes beside its
+	// encoded form.
+	defaultSortBytes = 64 << 20
+	entryBytes       = 128
 	// sorters is the number of those parts that are sorted and written while the next one is read.
 	sorters = 2
 )
@@ -30,7 +32,7 @@ const (
 // the other members that the grid had; without one, it starts with any members. After an error, discard
 // the store.
 func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) error {
-	x := restorer{store: s, member: member, clocks: []byte{clocksFormat}}
+	x := restorer{store: s, member: member, clocks: []byte{clocksFormat}, sortBytes: defaultSortBytes}
 	if err := x.read(ctx, r); err != nil {
 		return err
 	}
@@ -46,7 +48,12 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 
 // Load reads the partitions of a backup into an empty store, and returns its account without writing it.
 func Load(ctx context.Context, r io.Reader, s *store.Store) (*Account, error) {
-	x := restorer{store: s}
+	return LoadSorting(ctx, r, s, defaultSortBytes)
+}
+
+// LoadSorting is Load with about three times sortBytes of memory.
+func LoadSorting(ctx context.Context, r io.Reader, s *store.Store, sortBytes int) (*Account, error) {
+	x := restorer{store: s, sortBytes: sortBytes}
 	err := x.read(ctx, r)
 	return x.account, err
 }
@@ -98,6 +105,7 @@ type restorer struct {
 
 	unsorted      []space.Entry // of that space, not written yet
 	unsortedBytes int
+	sortBytes     int
 	filling       *errgroup.Group
 }
 
@@ -203,9 +211,9 @@ func (x *restorer) entries(ctx context.Context, content []byte) error {
 		if err != nil {
 			return damaged("an entry of partition %d does not read", x.partitions-1)
 		}
-		x.unsorted, content = append(x.unsorted, e), rest
+		x.unsorted, x.unsortedBytes, content = append(x.unsorted, e), x.unsortedBytes+entryBytes, rest
 	}
-	if x.unsortedBytes < sortBytes {
+	if x.unsortedBytes < x.sortBytes {
 		return nil
 	}
 	return x.flush(ctx)

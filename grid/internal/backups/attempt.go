@@ -28,6 +28,8 @@ const (
 	// noSpace is an ID that no space has. A cut of it has positions and no entries, so that writers
 	// copy no pages for it.
 	noSpace space.ID = math.MaxUint32
+	// crowdedSnapshots is the number of snapshots from which pruning counts the time in which the backup has not run.
+	crowdedSnapshots = schedule.MaxSnapshots * 9 / 10
 )
 
 var errEmptyStorage = errors.New("the storage is empty, although this site has written to it " +
@@ -129,10 +131,11 @@ func (a *attempt) open(ctx context.Context) (err error) {
 // position opens a span at the present, or checks that the grid continues the open one. A grid that was started from an older
 // copy of its disks uses the numbers of stored changes again, and a stream from the log's positions would skip those.
 func (a *attempt) position(ctx context.Context) error {
-	now, _, err := a.cut(ctx)
+	c, err := a.cut(ctx)
 	if err != nil {
 		return err
 	}
+	now := c.positions
 	if a.writer.Catalog().Open() == nil {
 		a.writer.Begin(now)
 		return nil
@@ -173,25 +176,26 @@ func (a *attempt) datePrimary(begun time.Time) {
 	a.writer.SetPrimary(p)
 }
 
-// cut returns the positions of all partitions at one moment, and its time.
-func (a *attempt) cut(ctx context.Context) (at []space.Position, when time.Time, err error) {
-	s, err := a.Snapshots.Take(ctx, noSpace)
-	if err != nil {
-		return nil, when, err
-	}
-	defer s.Release()
-	when = a.timeOfCut()
-	parts, err := s.Describe(ctx)
-	for i := range parts {
-		at = append(at, parts[i].Position)
-	}
-	return at, when, err
+// gridCut is all partitions at one moment.
+type gridCut struct {
+	positions []space.Position
+	zeros     []int64
+	// wall and monotonic are the time just after it.
+	wall, monotonic time.Time
 }
 
-// timeOfCut returns the time of a cut that has just been made. It is rounded up to a millisecond, so that a
-// time can be restored as it is printed.
-func (a *attempt) timeOfCut() time.Time {
-	return a.Wall().UTC().Add(time.Millisecond - 1).Truncate(time.Millisecond)
+func (a *attempt) cut(ctx context.Context) (*gridCut, error) {
+	s, err := a.Snapshots.Take(ctx, noSpace)
+	if err != nil {
+		return nil, err
+	}
+	defer s.Release()
+	c := &gridCut{wall: roundUp(a.Wall()), monotonic: time.Now()}
+	parts, err := s.Describe(ctx)
+	for i := range parts {
+		c.positions, c.zeros = append(c.positions, parts[i].Position), append(c.zeros, parts[i].Zero)
+	}
+	return c, err
 }
 
 // mark makes everything up to now restorable. A cut finishes the transactions that it finds committed, so
@@ -199,7 +203,7 @@ func (a *attempt) timeOfCut() time.Time {
 func (a *attempt) mark(ctx context.Context) error {
 	a.version = a.router.State().Version
 	asked, begun, begunWall := a.current().marksAsked, time.Now(), a.Wall()
-	at, when, err := a.cut(ctx)
+	at, err := a.cut(ctx)
 	if err != nil {
 		return err
 	}
@@ -207,33 +211,48 @@ func (a *attempt) mark(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	through, _, err := a.cut(ctx)
+	through, err := a.cut(ctx)
 	if err == nil {
-		err = a.changes.reach(ctx, through)
+		err = a.changes.reach(ctx, through.positions)
 	}
 	if err != nil {
 		return err
 	}
-	m := repo.Mark{At: when}
-	for _, x := range at {
+	m, now := repo.Mark{At: at.wall, Zeros: at.zeros}, a.clock.read(a.writer.Catalog(), at.wall, at.monotonic)
+	for _, x := range at.positions {
 		m.Seqs = append(m.Seqs, x.Seq)
 	}
-	if !bytes.Equal(account, a.marked.Account) {
+	// An earlier release skips the accounts of marks with later times than the last.
+	step := a.writer.Catalog().Step(now)
+	if step != 0 || !bytes.Equal(account, a.marked.Account) {
 		m.Account = account
 	}
 	if err := a.checkMounted(ctx); err != nil {
 		return err
 	}
 	a.datePrimary(begunWall)
-	pruned, err := a.writer.Mark(ctx, m, a.complete.snapshot, when.Add(-a.def.Keep))
+	pruned, err := a.writer.Mark(ctx, m, now, a.complete.snapshot, a.cutoff(now))
 	if err != nil {
 		return err
+	}
+	if a.clock = (markClock{last: now, at: at.monotonic}); step != 0 {
+		a.log.Warn("the clock of a backup has been set, so a new span begins; no change is missing", "by", step.Round(time.Second))
 	}
 	a.marked, a.marked.Account, a.sweepDue = m, account, a.sweepDue || pruned
 	a.committed()
 	a.update(func(p *progress) { p.marksDone, p.markBegun, p.primary = asked, begun, a.writer.Primary() })
 	a.marks.Notify()
 	return nil
+}
+
+// cutoff returns the steady time before which nothing has to be kept. A backup that seldom runs would never reach it for
+// its oldest snapshots, so when there are too many, those go that are too old by the wall clock.
+func (a *attempt) cutoff(now repo.Reading) time.Time {
+	cutoff, all := now.Steady.Add(-a.def.Keep), a.writer.Catalog().Snapshots()
+	if len(all) >= crowdedSnapshots && now.Wall.Sub(all[1].At) > a.def.Keep && all[1].Steady.After(cutoff) {
+		return all[1].Steady
+	}
+	return cutoff
 }
 
 // checkMounted keeps a site with a MaxLag from storing into the empty mount point of a lost volume. That would renew its lease,
@@ -257,6 +276,7 @@ func (a *attempt) committed() {
 		if a.complete.snapshot != nil {
 			p.snapshotBegun, p.snapshotTrouble = a.complete.begun, nil
 		}
+		p.rewind(a.Wall())
 	})
 	if recovered {
 		a.log.Info("a backup continues")
@@ -274,7 +294,7 @@ func (a *attempt) wait(ctx context.Context) error {
 	for {
 		select {
 		case first := <-a.changes.sections:
-			if err := a.changes.takeBatch(ctx, first); err != nil {
+			if err := a.changes.takeBatch(ctx, first); err != nil || a.writer.Unmarked() >= repo.MarkBytes {
 				return err
 			}
 		case err := <-a.changes.ended:
@@ -318,7 +338,7 @@ func (a *attempt) idleInterval() time.Duration {
 
 func (a *attempt) snapshotDue() bool {
 	p, taken := a.current(), a.writer.Catalog().Open().Snapshots
-	return len(taken) == 0 || a.Wall().Sub(taken[len(taken)-1].At) >= a.def.Every || p.snapshotBegun.Before(p.requestedAt)
+	return len(taken) == 0 || a.clock.sinceMark(a.Wall()).Wall.Sub(taken[len(taken)-1].Taken()) >= a.def.Every || p.snapshotBegun.Before(p.requestedAt)
 }
 
 func (a *attempt) snapshotFailed(err error) error {
@@ -353,7 +373,7 @@ func (a *attempt) startJob(ctx context.Context) error {
 		if err != nil {
 			return a.snapshotFailed(err)
 		}
-		at := a.timeOfCut()
+		at := a.clock.sinceMark(roundUp(a.Wall()))
 		a.job = done
 		a.running.Go(func() {
 			defer s.Release()
@@ -364,7 +384,7 @@ func (a *attempt) startJob(ctx context.Context) error {
 	return nil
 }
 
-func (a *attempt) writeSnapshot(ctx context.Context, s *snapshot.Snapshot, after uint64, at time.Time) (*repo.Snapshot, error) {
+func (a *attempt) writeSnapshot(ctx context.Context, s *snapshot.Snapshot, after uint64, at repo.Reading) (*repo.Snapshot, error) {
 	// The metadata is read after the cut, so that it names every space that has entries.
 	encoded, err := a.Account(ctx)
 	if err != nil {

@@ -34,6 +34,7 @@ type run struct {
 	marks     wake.Notifier // signals a mark
 	ended     chan struct{}
 	started   time.Time
+	clock     markClock
 
 	mu       sync.Mutex
 	progress progress
@@ -108,7 +109,7 @@ func (r *run) answer(q *schedule.Request) schedule.Status {
 		since = now
 	}
 	p := r.update(func(p *progress) {
-		if since.After(p.requestedAt) {
+		if p.rewind(r.Wall()); since.After(p.requestedAt) {
 			p.requestedAt = since
 			r.request()
 		}
@@ -143,7 +144,7 @@ func (r *run) describe(into *overview.BackupProblem) {
 		into.Problem = "has lost objects, first " + p.loss.Object + ", so the times that need them cannot be restored"
 		into.Do = "Find out what has deleted them, such as a lifecycle rule. The backup goes on by itself, and this alarm ends after an hour. To see what is left:"
 		into.Command = "backup list --from URL"
-	case open != nil && n > 1 && (len(open.Snapshots) == 0 || len(open.Snapshots) == 1 && r.Wall().Sub(open.Snapshots[0].At) < gapAlarmTime):
+	case open != nil && n > 1 && !p.spans[n-2].Stepped && (len(open.Snapshots) == 0 || len(open.Snapshots) == 1 && r.Wall().Sub(open.Snapshots[0].At) < gapAlarmTime):
 		into.Problem = "has a gap after " + p.spans[n-2].Until.UTC().Format(repo.TimeFormat) + ": " + p.spans[n-2].Gap
 		into.Do, into.Command = "A new snapshot is taken by itself. This alarm ends an hour later, or with one more:", "backup now "+r.def.Name
 	}

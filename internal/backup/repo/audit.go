@@ -12,6 +12,8 @@ import (
 type Loss struct {
 	At     time.Time `json:"at"`
 	Object string    `json:"object"` // the first one that was missed
+	// Steady is the steady time at At, or zero as in a Snapshot.
+	Steady time.Time `json:"steady,omitzero"`
 }
 
 // Audit returns the part of a catalog that the bucket has the objects for, and the name of the first missing object, or ""
@@ -54,6 +56,9 @@ func (a *auditor) split(ctx context.Context, span *Span) (parts Catalog) {
 		if !a.hasSnapshot(ctx, s) {
 			continue
 		}
+		if s.Through != 0 && a.logEnd(ctx, s.Log, s.Through) <= s.Through {
+			continue // it does not reach its time
+		}
 		if len(parts) == 0 || s.Log > end {
 			end = a.logEnd(ctx, s.Log, span.Last)
 			parts = append(parts, a.before(ctx, span, s, end))
@@ -61,11 +66,11 @@ func (a *auditor) split(ctx context.Context, span *Span) (parts Catalog) {
 		if last := &parts[len(parts)-1]; end > span.Last || !s.At.After(last.Until) && s.Log <= last.Last+1 {
 			last.Snapshots = append(last.Snapshots, s)
 		} else {
-			parts = append(parts, Span{Snapshots: []Snapshot{s}, Until: s.At, Last: s.Log - 1, Gap: last.Gap})
+			parts = append(parts, Span{Snapshots: []Snapshot{s}, Until: s.At, Steady: s.Steady, Last: s.Log - 1, Gap: last.Gap})
 		}
 	}
 	if span.Gap == "" && parts.Open() == nil {
-		parts = append(parts, Span{Until: span.Until, Last: span.Last})
+		parts = append(parts, Span{Until: span.Until, Steady: span.Steady, Last: span.Last})
 	}
 	return parts
 }
@@ -73,14 +78,14 @@ func (a *auditor) split(ctx context.Context, span *Span) (parts Catalog) {
 // before returns a span without snapshots that ends at the last mark before a log object, and has the time of s.
 func (a *auditor) before(ctx context.Context, span *Span, s Snapshot, end uint64) Span {
 	if end > span.Last {
-		return Span{Until: span.Until, Last: span.Last, Gap: span.Gap}
+		return Span{Until: span.Until, Steady: span.Steady, Last: span.Last, Gap: span.Gap, Stepped: span.Stepped}
 	}
-	part := Span{Until: s.At, Last: s.Log - 1, Gap: logName(end) + " is missing"}
+	part := Span{Until: s.At, Steady: s.Steady, Last: max(s.Log-1, s.Through), Gap: logName(end) + " is missing"}
 	if end > s.Log && a.err == nil {
 		var h Head
 		h, a.err = a.r.head(ctx, end-1)
 		if open := h.Spans.Open(); open != nil && open.Last >= s.Log && !open.Until.Before(s.At) {
-			part.Until, part.Last = open.Until, open.Last
+			part.Until, part.Steady, part.Last = open.Until, open.Steady, open.Last
 		}
 	}
 	return part

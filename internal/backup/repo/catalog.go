@@ -23,6 +23,12 @@ type Snapshot struct {
 	At    time.Time `json:"at"`
 	Parts uint64    `json:"parts"`
 	Bytes int64     `json:"bytes"` // before compression
+	// Steady is the steady time at At. It is zero if an earlier release has written the catalog.
+	Steady time.Time `json:"steady,omitzero"`
+	// Through is set if the clock was set after the cut. At is then the time of the mark in that log object, and a restore
+	// applies the log up to there, whatever its times. Age is about how long before At the cut was made.
+	Through uint64        `json:"through,omitempty"`
+	Age     time.Duration `json:"age_ns,omitempty"`
 }
 
 // Span is an unbroken range of the log. It can be restored to any time from its first snapshot to Until.
@@ -34,6 +40,10 @@ type Span struct {
 	Gap string `json:"gap,omitempty"`
 	// Held is set if the span is kept only as the fork of a failover. It is the log object of that promotion.
 	Held uint64 `json:"held,omitempty"`
+	// Steady is the steady time at Until, or zero as in a Snapshot.
+	Steady time.Time `json:"steady,omitzero"`
+	// Stepped says that the span has ended because the clock was set. The next one continues its changes.
+	Stepped bool `json:"stepped,omitempty"`
 }
 
 // Catalog lists the spans of a repository, oldest first. Only the last can be without a snapshot. It is
@@ -72,10 +82,10 @@ func (c Catalog) find(at time.Time) (span *Span, from Snapshot, to time.Time, er
 	if at.IsZero() {
 		at = c[len(c)-1].Until
 	}
-	for i := range slices.Backward(c) {
-		for _, s := range slices.Backward(c[i].Snapshots) {
-			if !at.Before(s.At) && !at.After(c[i].Until) {
-				return &c[i], s, at, nil
+	if span = c.spanAt(at); span != nil {
+		for _, s := range slices.Backward(span.Snapshots) {
+			if !at.Before(s.At) {
+				return span, s, at, nil
 			}
 		}
 	}
@@ -90,17 +100,17 @@ func (c Catalog) describe() string {
 	return "these times can be restored: " + strings.Join(spans, ", ")
 }
 
-// pruned returns the catalog without what only times before cutoff need. The newest snapshot always stays, and
-// so does the end of each span that ends at one of the forks.
+// pruned returns the catalog without what only steady times before cutoff need. The newest snapshot always stays,
+// and so does the end of each span that ends at one of the forks.
 func (c Catalog) pruned(cutoff time.Time, forks ...backup.Point) Catalog {
 	var held Catalog
-	for ; len(c.Restorable()) > 1 && c[0].Until.Before(cutoff); c = c[1:] {
+	for ; len(c.Restorable()) > 1 && c[0].steady().Before(cutoff); c = c[1:] {
 		if span, ok := c[0].heldFor(forks); ok {
 			held = append(held, span)
 		}
 	}
 	c = slices.Clone(c)
-	for len(c) > 0 && len(c[0].Snapshots) > 1 && !c[0].Snapshots[1].At.After(cutoff) {
+	for len(c) > 0 && len(c[0].Snapshots) > 1 && !c[0].Snapshots[1].steady().After(cutoff) {
 		c[0].Snapshots = c[0].Snapshots[1:]
 	}
 	return append(held, c...)

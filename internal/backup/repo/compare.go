@@ -37,8 +37,8 @@ func (r *Repository) RestoreFork(ctx context.Context, s *store.Store, fork backu
 	if err != nil {
 		return nil, nil, err
 	}
-	cut := newCutter(x.index, span.Until.UnixNano(), x.add)
-	if err = r.cutLog(ctx, cut, span, from, func(h *Head) error { return x.passed(ctx, h, span.Until) }); err == nil {
+	cut := newCutter(x.index, span.Until.UnixNano(), x.adder(ctx))
+	if err = r.cutLog(ctx, cut, span, from, func(o *logObject) error { return x.passed(ctx, o, cut.includes(&o.Head)) }); err == nil {
 		err = errors.Join(x.flush(ctx), x.updateAccount())
 	}
 	return x.account, x.index, err
@@ -71,9 +71,10 @@ func (r *Repository) RestoreCut(ctx context.Context, s *store.Store, cut []space
 		return err
 	}
 	// The cut is at no mark, so each object is passed whole, as if it ended with one.
+	add := x.adder(ctx)
 	all := newCutter(x.index, math.MaxInt64, func(p space.PartitionID, c *space.Change, zero int64) {
 		if wanted[p].has(c.Seq) {
-			x.add(p, c, zero)
+			add(p, c, zero)
 		}
 	})
 	for o, err := range r.logs(ctx, from.Log, head.Number) {
@@ -84,7 +85,7 @@ func (r *Repository) RestoreCut(ctx context.Context, s *store.Store, cut []space
 		if err := all.object(&o.Head, o.sections); err != nil {
 			return r.damaged(logName(o.Number), err.Error())
 		}
-		if err := x.passed(ctx, &o.Head, span.Until); err != nil {
+		if err := x.passed(ctx, o, false); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,11 @@ type cutter struct {
 	parts []cutPartition
 	// begun has the transactions that may lack parts. Those of earlier marks are complete: see Mark.
 	begun map[space.TxnID]bool
+	// through is that of the snapshot: the marks up to this log object are before the time, whatever they say.
+	through uint64
+	// next is the header with the next mark, once that is known. Until then, unmarked counts the bytes that wait for it.
+	next     *Head
+	unmarked int
 }
 
 // cutPartition is the part of a partition's log that has not been passed yet.
@@ -56,18 +61,36 @@ func (c *cutter) object(h *Head, sections []Section) error {
 	for _, s := range sections {
 		c.parts[s.Partition].pending = append(c.parts[s.Partition].pending, s)
 	}
-	if h.Mark == nil {
+	if c.next == nil && h.Mark != nil {
+		c.expect(h)
+	}
+	if c.next == nil {
+		c.unmarked += sizeOf(sections)
 		return nil
 	}
-	return c.mark(h.Mark)
+	return c.advance(h.Mark != nil)
 }
 
-// mark emits the changes of a mark that are not later than the time.
-func (c *cutter) mark(m *Mark) error {
-	until := c.to
-	if m.At.UnixNano() <= c.to {
-		until = math.MaxInt64
+// expect names the next mark, so that its changes are emitted as they come.
+func (c *cutter) expect(h *Head) {
+	if c.next, c.unmarked = h, 0; c.includes(h) {
 		clear(c.begun)
+	}
+}
+
+// includes reports whether an object has a mark that is not later than the time.
+func (c *cutter) includes(h *Head) bool {
+	return h.Mark != nil && (h.Mark.At.UnixNano() <= c.to || c.through != 0 && h.Number <= c.through)
+}
+
+// advance emits the changes of the next mark that are not later than the time. reached says that all of them must be there.
+func (c *cutter) advance(reached bool) error {
+	m, until := c.next.Mark, c.to
+	if c.includes(c.next) {
+		until = math.MaxInt64
+	}
+	if reached {
+		c.next = nil
 	}
 	for p := range c.parts {
 		err := c.parts[p].pass(func(x *datedChange) bool { return x.Seq <= m.Seqs[p] && x.zero+int64(x.At) <= until }, func(x *datedChange) {
@@ -79,7 +102,7 @@ func (c *cutter) mark(m *Mark) error {
 		if err != nil {
 			return err
 		}
-		if until == math.MaxInt64 && c.parts[p].passed < m.Seqs[p] {
+		if reached && until == math.MaxInt64 && c.parts[p].passed < m.Seqs[p] {
 			return errBrokenLog
 		}
 	}

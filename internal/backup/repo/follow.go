@@ -113,6 +113,9 @@ func (f *Follower) take(ctx context.Context, o *logObject) error {
 	if !f.continues() || f.next != o.Number || o.Spans.Restorable().Open() == nil {
 		return nil
 	}
+	if f.r.holdsTooMuch(f.cut, o) {
+		return nil // reach reads it again when its mark is there
+	}
 	return f.apply(ctx, o)
 }
 
@@ -124,7 +127,7 @@ func (f *Follower) continues() bool {
 	}
 	span := &spans[len(spans)-1]
 	if span.Last == f.last {
-		return span.Until.Equal(f.until)
+		return span.Until.Equal(f.until) && f.cut.next == nil // otherwise the store has changes of a mark that is lost
 	}
 	return span.Last > f.last && span.Snapshots[0].Log <= f.last
 }
@@ -141,7 +144,7 @@ func (f *Follower) reach(ctx context.Context) error {
 		return ErrBegun
 	}
 	span := &spans[len(spans)-1]
-	if f.x != nil && span.Last == f.last && span.Until.Equal(f.until) {
+	if span.Last == f.last && f.continues() {
 		return nil
 	}
 	if !f.continues() {
@@ -150,6 +153,9 @@ func (f *Follower) reach(ctx context.Context) error {
 		}
 	}
 	for o, err := range f.r.logs(ctx, f.next, span.Last) {
+		if err == nil {
+			err = f.r.lookAhead(ctx, f.cut, o, span.Last)
+		}
 		if err == nil {
 			err = f.apply(ctx, o)
 		}
@@ -173,8 +179,8 @@ func (f *Follower) load(ctx context.Context, from Snapshot) error {
 	if err != nil {
 		return err
 	}
-	f.x, f.cut, f.next, f.until, f.last = x, newCutter(x.index, math.MaxInt64, x.add), from.Log, from.At, from.Log-1
-	if f.complete = from.At; f.head.Primary.Until.Before(from.At) {
+	f.x, f.cut, f.next, f.until, f.last = x, newCutter(x.index, math.MaxInt64, x.adder(context.WithoutCancel(ctx))), from.Log, from.At, from.Log-1
+	if f.complete = from.Taken(); f.head.Primary.Until.Before(f.complete) {
 		f.complete = f.head.Primary.Until
 	}
 	return nil
@@ -184,11 +190,11 @@ func (f *Follower) load(ctx context.Context, from Snapshot) error {
 func (f *Follower) apply(ctx context.Context, o *logObject) (err error) {
 	if err = f.cut.object(&o.Head, o.sections); err != nil {
 		err = f.r.damaged(logName(o.Number), err.Error())
-	} else if o.Mark != nil {
+	} else if err = f.x.passed(ctx, o, o.Mark != nil); err == nil && o.Mark != nil {
 		if f.until, f.last = o.Mark.At, o.Number; !o.Primary.Until.IsZero() {
 			f.complete = o.Primary.Until
 		}
-		err = errors.Join(f.x.passed(ctx, &o.Head, f.until), f.x.flush(ctx), f.x.updateAccount())
+		err = errors.Join(f.x.flush(ctx), f.x.updateAccount())
 	}
 	if f.next = o.Number + 1; err != nil {
 		f.x = nil

@@ -88,7 +88,7 @@ func (r *Repository) Retrace(ctx context.Context, p backup.Point) (*Restored, er
 		return nil, err
 	}
 	cut := newCutter(index, p.At.UnixNano(), func(space.PartitionID, *space.Change, int64) {})
-	if err := r.cutLog(ctx, cut, span, from, func(*Head) error { return nil }); err != nil {
+	if err := r.cutLog(ctx, cut, span, from, func(*logObject) error { return nil }); err != nil {
 		return nil, err
 	}
 	return &Restored{Forks: forksOf(cut, index), r: r, span: span}, nil

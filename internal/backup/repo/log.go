@@ -43,6 +43,9 @@ type Head struct {
 type Mark struct {
 	At   time.Time   `json:"at"`
 	Seqs []space.Seq `json:"seqs"` // the last change of each partition
+	// Zeros has for each partition the wall-clock time at which its clock read zero, in Unix nanoseconds, or 0 if that is
+	// unknown. A leader corrects it without a change. Earlier releases leave it out.
+	Zeros []int64 `json:"zeros,omitempty"`
 	// Account is the grid's metadata. It is left out if it is that of the mark before.
 	Account []byte `json:"account,omitempty"`
 }
@@ -131,7 +134,7 @@ func (r *Repository) decodeLog(number uint64, content []byte) (h Head, sections 
 }
 
 func (h *Head) valid() bool {
-	return len(h.Histories) == len(h.Seqs) && (h.Mark == nil || len(h.Mark.Seqs) == len(h.Seqs)) &&
+	return len(h.Histories) == len(h.Seqs) && (h.Mark == nil || len(h.Mark.Seqs) == len(h.Seqs) && len(h.Mark.Zeros) <= len(h.Seqs)) &&
 		!slices.ContainsFunc(h.Histories, func(b []byte) bool { return len(b) != len(space.History{}) }) &&
 		(h.Spans.Open() != nil) == (len(h.Seqs) > 0) &&
 		!slices.ContainsFunc(h.Spans.Restorable(), func(s Span) bool {

@@ -27,8 +27,6 @@ const (
 	objectBytes = 8 << 20
 	// minKeyBytes is the shortest encryption key. It is not stretched, so it has to be random.
 	minKeyBytes = 32
-	// readAhead is the number of objects that a restore downloads at a time.
-	readAhead = 8
 )
 
 // An object begins with objectMagic, objectFormat, and whether it is plain or encrypted.
@@ -62,14 +60,15 @@ type Repository struct {
 	// Place identifies the bucket in messages. It has no secret.
 	Place string
 
-	bucket Bucket
-	aead   cipher.AEAD // nil: objects are not encrypted
+	buffers buffers
+	bucket  Bucket
+	aead    cipher.AEAD // nil: objects are not encrypted
 }
 
 // New returns the repository in a bucket, without reading it. With a key, every object is encrypted and
 // authenticated by AES-256-GCM.
 func New(place string, b Bucket, key []byte) (*Repository, error) {
-	r := &Repository{Place: place, bucket: b}
+	r := &Repository{Place: place, bucket: b, buffers: buffersFor(0)}
 	if key == nil {
 		return r, nil
 	}
@@ -115,6 +114,14 @@ func (r *Repository) put(ctx context.Context, name string, content []byte) error
 }
 
 func (r *Repository) get(ctx context.Context, name string) ([]byte, error) {
+	b, err := r.download(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return r.unseal(name, b)
+}
+
+func (r *Repository) download(ctx context.Context, name string) ([]byte, error) {
 	b, err := r.bucket.Get(ctx, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -122,7 +129,7 @@ func (r *Repository) get(ctx context.Context, name string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("backup: read %s/%s: %w", r.Place, name, err)
 	}
-	return r.unseal(name, b)
+	return b, nil
 }
 
 // unseal returns the content of an object. The checksum comes first, which tells damage from a wrong key.
@@ -154,10 +161,11 @@ func (r *Repository) unseal(name string, b []byte) (content []byte, err error) {
 	return content, nil
 }
 
-// getAll yields the contents of count objects in order, and downloads readAhead of them at a time. It
-// continues after an error.
+// getAll yields the contents of count objects in order, and downloads several at a time. They wait
+// in their compressed form. It continues after an error.
 func (r *Repository) getAll(ctx context.Context, count uint64, name func(i uint64) string) iter.Seq2[[]byte, error] {
 	type result struct {
+		name    string
 		content []byte
 		err     error
 	}
@@ -168,15 +176,19 @@ func (r *Repository) getAll(ctx context.Context, count uint64, name func(i uint6
 		defer cancel()
 		var queue []chan result
 		for i := uint64(0); i < count || len(queue) > 0; queue = queue[1:] {
-			for ; i < count && len(queue) < readAhead; i++ {
+			for ; i < count && len(queue) < r.buffers.readAhead; i++ {
 				done, name := make(chan result, 1), name(i)
 				queue = append(queue, done)
 				running.Go(func() {
-					content, err := r.get(ctx, name)
-					done <- result{content, err}
+					content, err := r.download(ctx, name)
+					done <- result{name, content, err}
 				})
 			}
-			if next := <-queue[0]; !yield(next.content, next.err) {
+			next := <-queue[0]
+			if next.err == nil {
+				next.content, next.err = r.unseal(next.name, next.content)
+			}
+			if !yield(next.content, next.err) {
 				return
 			}
 		}

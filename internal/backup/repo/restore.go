@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,12 @@ import (
 	"github.com/spacegrid/spacegrid/writer"
 )
 
-// applyChanges is the number of changes after which a restore writes to the store.
-const applyChanges = 64 << 10
+const (
+	// applyBytes is the size of the changes after which a restore writes to the store.
+	applyBytes = 8 << 20
+	// changeBytes is about what a decoded change takes beside its key and its values.
+	changeBytes = 256
+)
 
 // RestoreOptions say what to restore.
 type RestoreOptions struct {
@@ -48,8 +53,8 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err != nil {
 		return to, err
 	}
-	cut := newCutter(x.index, to.UnixNano(), x.add)
-	err = r.cutLog(ctx, cut, span, from, func(h *Head) error { return x.passed(ctx, h, to) })
+	cut := newCutter(x.index, to.UnixNano(), x.adder(ctx))
+	err = r.cutLog(ctx, cut, span, from, func(o *logObject) error { return x.passed(ctx, o, cut.includes(&o.Head)) })
 	if err == nil {
 		err = errors.Join(x.flush(ctx), x.updateAccount())
 	}
@@ -76,7 +81,7 @@ func (r *Repository) loadSnapshot(ctx context.Context, s *store.Store, from Snap
 		return nil, err
 	}
 	err = r.readSnapshot(ctx, from, func(in io.Reader) (err error) {
-		x.account, err = backup.Load(ctx, in, s)
+		x.account, err = backup.LoadSorting(ctx, in, s, r.buffers.sort)
 		return err
 	})
 	if err != nil {
@@ -88,23 +93,27 @@ func (r *Repository) loadSnapshot(ctx context.Context, s *store.Store, from Snap
 
 // cutLog passes the log objects after a snapshot to a cutter until its time is reached, and finishes it. It calls passed
 // after each object.
-func (r *Repository) cutLog(ctx context.Context, cut *cutter, span *Span, from Snapshot, passed func(*Head) error) error {
+func (r *Repository) cutLog(ctx context.Context, cut *cutter, span *Span, from Snapshot, passed func(*logObject) error) error {
 	if span.Last < from.Log {
 		return cut.finish()
 	}
 	latest := cut.to == span.Until.UnixNano() // several marks have that time if the clock has gone back
+	cut.through = from.Through
 	for o, err := range r.logs(ctx, from.Log, span.Last) {
+		if err == nil {
+			err = r.lookAhead(ctx, cut, o, span.Last)
+		}
 		if err != nil {
 			return err
 		}
-		done := o.Mark != nil && o.Mark.At.UnixNano() >= cut.to && (!latest || o.Number == span.Last)
+		done := o.Mark != nil && o.Number >= from.Through && o.Mark.At.UnixNano() >= cut.to && (!latest || o.Number == span.Last)
 		if err = cut.object(&o.Head, o.sections); err == nil && done {
 			err = cut.finish()
 		}
 		if err != nil {
 			return r.damaged(logName(o.Number), err.Error())
 		}
-		if err := passed(&o.Head); err != nil || done {
+		if err := passed(o); err != nil || done {
 			return err
 		}
 	}
@@ -119,8 +128,10 @@ type replay struct {
 	// absent reports the spaces that were dropped too soon after the cut to be in the snapshot.
 	absent func(space.ID) bool
 
-	next   []datapump.Section // for each partition, what has not been written yet
-	queued int
+	next []datapump.Section // for each partition, what has not been written yet
+	// queued is the size of those changes, and pinned that of the objects which they may alias.
+	queued, pinned int
+	failed         error // of a flush
 
 	// The log decides which spaces exist, since only it is exact. The rest is from the last account.
 	altered []space.Change
@@ -152,15 +163,32 @@ func (x *replay) setMarks() error {
 	})
 }
 
-// passed follows the cutter's work on a log object.
-func (x *replay) passed(ctx context.Context, h *Head, to time.Time) error {
-	if m := h.Mark; m != nil && !m.At.After(to) && m.Account != nil {
-		x.latest = m.Account
+// passed follows the cutter's work on a log object. whole says that it has a mark, all of which is restored.
+func (x *replay) passed(ctx context.Context, o *logObject, whole bool) error {
+	if whole {
+		if o.Mark.Account != nil {
+			x.latest = o.Mark.Account
+		}
+		for p, zero := range o.Mark.Zeros {
+			x.index[p].Zero = cmp.Or(zero, x.index[p].Zero)
+		}
 	}
-	if x.queued < applyChanges {
-		return nil
+	if x.pinned += sizeOf(o.sections); x.pinned < applyBytes {
+		return x.failed
 	}
 	return x.flush(ctx)
+}
+
+// adder returns add for a cutter. It writes to the store between two commands, and passed or flush reports a failure.
+func (x *replay) adder(ctx context.Context) func(space.PartitionID, *space.Change, int64) {
+	return func(p space.PartitionID, c *space.Change, zero int64) {
+		if x.failed != nil {
+			return
+		}
+		if x.add(p, c, zero); c.More == 0 && x.queued >= applyBytes {
+			x.failed = x.flush(ctx)
+		}
+	}
 }
 
 func (x *replay) add(p space.PartitionID, c *space.Change, zero int64) {
@@ -169,20 +197,23 @@ func (x *replay) add(p space.PartitionID, c *space.Change, zero int64) {
 	if x.absent(c.Space) {
 		return
 	}
-	s.Changes, x.queued = append(s.Changes, *c), x.queued+1
+	s.Changes, x.queued = append(s.Changes, *c), x.queued+changeBytes+len(c.Key)+len(c.Value)+len(c.Before)
 	if c.Op == space.Defined || c.Op == space.Dropped {
 		x.altered = append(x.altered, space.Change{Op: c.Op, Space: c.Space, Value: slices.Clone(c.Value)})
 	}
 }
 
 func (x *replay) flush(ctx context.Context) error {
+	if x.failed != nil {
+		return x.failed
+	}
 	if err := writer.New(x.store, nil).Apply(ctx, &datapump.Batch{Sections: x.next}); err != nil {
 		return fmt.Errorf("backup: apply changes: %w", err)
 	}
 	for i := range x.next {
 		x.next[i].After, x.next[i].Changes = x.next[i].Through, nil
 	}
-	x.queued = 0
+	x.queued, x.pinned = 0, 0
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -21,8 +20,8 @@ func snapshotDirName(snapshot uint64) string { return fmt.Sprintf("%s/%012d", sn
 
 // WriteSnapshot stores the backup stream that write produces, and returns the snapshot's entry for the
 // catalog. after is the last log object written before the cut. It blocks as the bucket does.
-func (r *Repository) WriteSnapshot(ctx context.Context, after uint64, at time.Time, index []space.SnapshotInfo, write func(io.Writer) error) (Snapshot, error) {
-	w := &partWriter{ctx: ctx, r: r, Snapshot: Snapshot{Log: after + 1, At: at}}
+func (r *Repository) WriteSnapshot(ctx context.Context, after uint64, at Reading, index []space.SnapshotInfo, write func(io.Writer) error) (Snapshot, error) {
+	w := &partWriter{ctx: ctx, r: r, Snapshot: Snapshot{Log: after + 1, At: at.Wall, Steady: at.Steady}}
 	b, err := json.Marshal(index) //nolint:musttag // the names of its fields are public, and so fixed
 	if err == nil {
 		err = r.put(ctx, partName(w.Log, 0), b)

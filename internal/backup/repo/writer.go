@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -21,6 +22,8 @@ type Writer struct {
 	head     Head   // with the number of the last object written, and the rest for the next one
 	sections []byte // of the next object
 	released []TailID
+	unmarked int    // bytes of changes since the last mark
+	stepped  uint64 // the log object with the first mark after the last step of the clock
 }
 
 // Append returns a writer that continues after head, in the name of a cluster and with a host's term.
@@ -58,34 +61,58 @@ func (w *Writer) Begin(at []space.Position) {
 // Add adds the next changes of a partition to the open span. It blocks for a put when an object is full.
 func (w *Writer) Add(ctx context.Context, s *Section) error {
 	w.sections, w.head.Seqs[s.Partition] = s.append(w.sections), s.Through
-	if len(w.sections) < objectBytes {
+	if w.unmarked += s.Bytes(); len(w.sections) < objectBytes {
 		return nil
 	}
 	return w.commit(ctx, nil)
 }
 
-// Mark writes the changes added so far with a mark, which makes them restorable. It enters a snapshot that
-// has been completed since the last mark, unless that is nil. It also drops from the catalog what only times
+// Unmarked returns the size of the changes that have been added since the last mark.
+func (w *Writer) Unmarked() int { return w.unmarked }
+
+// Mark writes the changes added so far with a mark of a time, which makes them restorable. It enters a snapshot that
+// has been completed since the last mark, unless that is nil. It also drops from the catalog what only steady times
 // before cutoff need, and reports whether there was any: see Repository.Sweep.
-func (w *Writer) Mark(ctx context.Context, m Mark, s *Snapshot, cutoff time.Time) (pruned bool, err error) {
-	open := w.editSpan()
-	times := []time.Time{m.At, open.Until} // a clock may have gone back
-	if s != nil {
-		open.Snapshots, times = append(slices.Clone(open.Snapshots), *s), append(times, s.At)
+func (w *Writer) Mark(ctx context.Context, m Mark, now Reading, s *Snapshot, cutoff time.Time) (pruned bool, err error) {
+	number, step := w.head.Number+1, w.head.Spans.Step(now)
+	if step != 0 {
+		if w.stepped = number; len(w.head.Spans.Open().Snapshots) > 0 {
+			w.head.Spans = w.head.Spans.split(step, now, number)
+		}
 	}
-	m.At = slices.MaxFunc(times, time.Time.Compare)
-	open.Until, open.Last = m.At, w.head.Number+1
+	open := w.editSpan()
+	if step == 0 && now.Wall.Before(open.Until) { // by ClockSlack at most
+		now.Wall = open.Until
+	}
+	if s != nil {
+		dated := w.dated(s, now, number)
+		if open.Snapshots = append(slices.Clone(open.Snapshots), dated); now.Wall.Before(dated.At) {
+			now.Wall = dated.At
+		}
+	}
+	m.At, open.Until, open.Steady, open.Last, w.unmarked = now.Wall, now.Wall, now.Steady, number, 0
 	before := len(w.head.Spans.Snapshots())
 	w.head.Spans = w.head.Spans.pruned(cutoff, w.heldForks()...)
 	pruned = len(w.head.Spans.Snapshots()) < before
-	if w.head.Loss != nil && w.head.Loss.At.Before(cutoff) {
+	if loss := w.head.Loss; loss != nil && cmp.Or(loss.Steady, loss.At).Before(cutoff) {
 		w.head.Loss, pruned = nil, true
 	}
 	return pruned, w.commit(ctx, &m)
 }
 
+// dated returns a new snapshot as it is, or with the time of a mark if the clock has been set since its cut.
+func (w *Writer) dated(s *Snapshot, mark Reading, log uint64) Snapshot {
+	if s.Log > w.stepped {
+		return *s
+	}
+	return s.datedBy(mark, log)
+}
+
 // Repair replaces the catalog by what Repository.Audit has left of it. The next object records that.
-func (w *Writer) Repair(intact Catalog, loss Loss) { w.head.Spans, w.head.Loss = intact, &loss }
+func (w *Writer) Repair(intact Catalog, loss Loss) {
+	loss.Steady = w.head.Spans.FirstReading(loss.At).Steady
+	w.head.Spans, w.head.Loss = intact, &loss
+}
 
 // Loss returns the last loss of objects, or nil if there has been none in the time that is kept.
 func (w *Writer) Loss() *Loss { return w.head.Loss }
@@ -94,13 +121,15 @@ func (w *Writer) Loss() *Loss { return w.head.Loss }
 // as for Mark; if no mark has followed its cut, it becomes a span of one moment.
 func (w *Writer) End(ctx context.Context, gap string, s *Snapshot) error {
 	open := w.editSpan()
-	open.Gap = gap
+	if open.Gap = gap; s != nil {
+		s = new(w.dated(s, Reading{Wall: open.Until, Steady: open.Steady}, open.Last))
+	}
 	covered := s != nil && s.Log <= open.Last && !s.At.After(open.Until)
 	if covered {
 		open.Snapshots = append(slices.Clone(open.Snapshots), *s)
 	}
 	if w.head.Spans = w.head.Spans.Restorable(); s != nil && !covered {
-		w.head.Spans = append(w.head.Spans, Span{Snapshots: []Snapshot{*s}, Until: s.At, Last: s.Log - 1, Gap: gap})
+		w.head.Spans = append(w.head.Spans, Span{Snapshots: []Snapshot{*s}, Until: s.At, Steady: s.Steady, Last: s.Log - 1, Gap: gap})
 	}
 	w.head.Histories, w.head.Seqs, w.sections = nil, nil, nil
 	return w.commit(ctx, nil)

@@ -84,7 +84,14 @@ func (p *Process) hostBackups(log *slog.Logger) schedule.Hooks {
 	} else {
 		h.OpenRestored, h.OfSite = p.site.followed(own.Open, h.Open), true
 	}
-	if h.OpenRestored != nil {
+	if open := h.OpenRestored; open != nil {
+		h.OpenRestored = func() (*repo.Repository, error) {
+			r, err := open()
+			if err != nil {
+				return nil, err
+			}
+			return r.WithMemory(p.memory), nil
+		}
 		h.Restore = func(ctx context.Context, s *store.Store) error {
 			err := p.restore(ctx, &h, s, log)
 			if err != nil && ctx.Err() == nil {

@@ -51,6 +51,9 @@ type Process struct {
 	Opened, Ready func(context.Context, *grid.Grid) error
 
 	program string // see dispatch.Instance.Program
+	// memory is the limit in bytes, or 0 for none. It is set once memoryLimited is.
+	memory        int64
+	memoryLimited bool
 }
 
 // RunMember runs a member until ctx ends. If its disk fails it ends the process.
@@ -66,7 +69,7 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 	err = p.run(ctx, func(log *slog.Logger) (*grid.Grid, error) {
 		pace.MonitorCPU()
 		c := p.Config
-		c.MaxMemory = p.limitMemory(ctx, log)
+		c.MaxMemory = p.applyMemoryLimit(ctx, log)
 		c.Logger, c.Sinks, c.OnFatal, c.Early, c.Version = log, sinkkinds.All(c.Cluster), p.fatal, true, version.Program
 		c.Readers = sinkkinds.Readers()
 		c.Backups = new(p.hostBackups(log))
@@ -91,6 +94,14 @@ func (p *Process) RunMember(ctx context.Context) (err error) {
 		return p.restartAsStandby(err)
 	}
 	return p.standBy(ctx, p.restartForRecovery(ctx, err))
+}
+
+// applyMemoryLimit is limitMemory, but acts only once. A standby needs it before its grid opens.
+func (p *Process) applyMemoryLimit(ctx context.Context, log *slog.Logger) int64 {
+	if !p.memoryLimited {
+		p.memory, p.memoryLimited = p.limitMemory(ctx, log), true
+	}
+	return p.memory
 }
 
 // fatal exits the process after a disk failure, or when the cluster has committed something that

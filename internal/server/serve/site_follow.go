@@ -20,6 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/site"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // followUntilPrimary runs before the grid opens. If the member belongs to a site and has no data, it follows the backup until that
@@ -48,7 +49,10 @@ func (p *Process) followUntilPrimary(ctx context.Context) (err error) {
 	if err := folder.MakePrivate(nil, p.Config.Dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	s, err := store.Open(store.Config{Dir: filepath.Join(p.Config.Dir, "store"), Logger: log, OnFatal: p.fatal})
+	sizes := budget.SizesFor(p.applyMemoryLimit(ctx, log), 0)
+	s, err := store.Open(store.Config{
+		Dir: filepath.Join(p.Config.Dir, "store"), Logger: log, OnFatal: p.fatal, MemTableBytes: uint64(sizes.StoreMemTable), CacheBytes: sizes.StoreCache,
+	})
 	if err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
