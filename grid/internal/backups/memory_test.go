@@ -8,9 +8,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
@@ -18,7 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/disk/store"
 )
 
-// heapBucket measures the live heap before each download.
+// heapBucket measures the live heap before each download. It first sleeps in simulated time, so that nothing else runs meanwhile.
 type heapBucket struct {
 	repo.Bucket
 	mu   sync.Mutex
@@ -33,6 +35,7 @@ func liveHeap() int64 {
 }
 
 func (b *heapBucket) Get(ctx context.Context, name string) ([]byte, error) {
+	time.Sleep(time.Millisecond)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.peak = max(b.peak, liveHeap())
@@ -42,7 +45,7 @@ func (b *heapBucket) Get(ctx context.Context, name string) ([]byte, error) {
 // A restore and a standby hold a bounded part of the log in memory, and end with the last value. That is so between marks, and
 // also if the storage was away, so that all changes belong to one mark.
 func TestRestoreBoundsItsMemory(t *testing.T) {
-	const writes, valueBytes, most = 110, 1000 << 10, 56 << 20
+	const writes, valueBytes = 80, 1000 << 10
 	for _, away := range []bool{false, true} {
 		r := newRig(t)
 		var midway time.Time
@@ -61,25 +64,20 @@ func TestRestoreBoundsItsMemory(t *testing.T) {
 			}
 			r.bucket.away.Store(false)
 			time.Sleep(15 * time.Second)
-		}, r.option(time.Hour))
-		check := func(what string, last int, fill func(*repo.Repository, *store.Store) error) {
-			bucket := &heapBucket{Bucket: r.bucket}
-			measured, err := repo.New("memory", bucket, []byte(strings.Repeat("k", 32)))
-			must(t, err)
-			s, err := store.Open(store.Config{Dir: t.TempDir(), MemTableBytes: 1 << 20, CacheBytes: 1 << 20, ReserveBytes: -1})
-			must(t, err)
-			defer s.Close()
-			before := liveHeap()
-			if must(t, fill(measured.WithMemory(128<<20), s)); bucket.peak-before > most {
-				t.Errorf("%s, storage away %v: it holds %d MiB", what, away, (bucket.peak-before)>>20)
-			}
-			if value := onlyValue(t, s); !strings.Contains(value, "v"+strconv.Itoa(last)+".") {
-				t.Errorf("%s, storage away %v: the value is %q", what, away, strings.ReplaceAll(value, "vv", ""))
-			}
+		}, r.option(time.Hour), func(c *grid.Config) {
+			c.Tune = func(n *cluster.NodeConfig) { n.RetentionBytes = 4 << 30 } // of which the one partition has its share
+		})
+		if head, err := r.Head(t.Context()); err != nil || head.Spans.Snapshots()[len(head.Spans.Snapshots())-1].Bytes > valueBytes {
+			t.Fatalf("the writes are not in the log: %+v, %v", head.Spans, err)
 		}
-		restore := func(to string) func(*repo.Repository, *store.Store) error {
-			return func(from *repo.Repository, s *store.Store) error {
-				_, err := from.Restore(t.Context(), s, repo.RestoreOptions{To: to})
+		check := func(what string, last int, fill filler) {
+			t.Run(what, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { r.checkHeap(t, last, fill) })
+			})
+		}
+		restore := func(to string) filler {
+			return func(ctx context.Context, from *repo.Repository, s *store.Store) error {
+				_, err := from.Restore(ctx, s, repo.RestoreOptions{To: to})
 				return err
 			}
 		}
@@ -88,10 +86,32 @@ func TestRestoreBoundsItsMemory(t *testing.T) {
 			continue
 		}
 		check("a restore", writes-1, restore(""))
-		check("a standby", writes-1, func(from *repo.Repository, s *store.Store) error {
-			_, err := from.Follow(s, "west").Poll(t.Context())
+		check("a standby", writes-1, func(ctx context.Context, from *repo.Repository, s *store.Store) error {
+			_, err := from.Follow(s, "west").Poll(ctx)
 			return err
 		})
+	}
+}
+
+// filler fills a store from a repository.
+type filler func(context.Context, *repo.Repository, *store.Store) error
+
+// checkHeap fills a store with little memory, and expects the write with the number last in it.
+func (r rig) checkHeap(t *testing.T, last int, fill filler) {
+	const most = 52 << 20
+	bucket := &heapBucket{Bucket: r.bucket}
+	measured, err := repo.New("memory", bucket, []byte(strings.Repeat("k", 32)))
+	must(t, err)
+	s, err := store.Open(store.Config{Dir: t.TempDir(), MemTableBytes: 1 << 20, CacheBytes: 1 << 20, ReserveBytes: -1})
+	must(t, err)
+	defer s.Close()
+	runtime.GC() // pools are emptied by two collections
+	before := liveHeap()
+	if must(t, fill(t.Context(), measured.WithMemory(128<<20), s)); bucket.peak-before > most {
+		t.Errorf("it holds %d MiB", (bucket.peak-before)>>20)
+	}
+	if value := onlyValue(t, s); !strings.Contains(value, "v"+strconv.Itoa(last)+".") {
+		t.Errorf("the value is %q", strings.ReplaceAll(value, "vv", ""))
 	}
 }
 

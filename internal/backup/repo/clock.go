@@ -48,7 +48,9 @@ func (c Catalog) FirstReading(wall time.Time) Reading {
 		switch s := &c[i]; {
 		case !s.Steady.IsZero():
 			return Reading{Wall: wall, Steady: s.Steady}
-		case !s.Until.IsZero() && s.Until.Before(wall): // of a release without steady times
+		case s.Until.After(wall): // this and the next are of a release without steady times
+			return Reading{Wall: wall, Steady: wall}
+		case !s.Until.IsZero():
 			return Reading{Wall: wall, Steady: s.Until}
 		}
 	}
