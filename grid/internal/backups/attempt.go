@@ -17,7 +17,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
-	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 const (
@@ -54,8 +53,8 @@ type attempt struct {
 	complete jobResult      // of a snapshot that is not in the catalog yet
 
 	// switchDue brings the record of a switch that needs a mark, and switching holds it until then.
-	switchDue chan seal.Record
-	switching seal.Record
+	switchDue chan dueSwitch
+	switching dueSwitch
 }
 
 // jobResult is the end of a job.
@@ -69,13 +68,13 @@ type jobResult struct {
 }
 
 func (r *run) attempt(ctx context.Context) (err error) {
-	a := &attempt{run: r, sweepDue: true, switchDue: make(chan seal.Record)}
+	a := &attempt{run: r, sweepDue: true, switchDue: make(chan dueSwitch)}
 	defer a.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for err = a.open(ctx); err == nil; {
 		if err = a.mark(ctx); err == nil && a.switching.Phase != "" {
-			err, a.switching = a.endSwitch(ctx, a.switching), seal.Record{}
+			err, a.switching = a.endSwitch(ctx, a.switching), dueSwitch{}
 		}
 		if err == nil {
 			err = a.startJob(ctx)

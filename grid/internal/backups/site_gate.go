@@ -265,6 +265,9 @@ func (m *Manager) answerMember(ctx context.Context, q *schedule.SiteRequest) ([]
 		if err := m.takeStep(ctx, q); err != nil {
 			return nil, err
 		}
+		if q.Claims != nil {
+			return m.answerClaims(ctx, q.Claims)
+		}
 	}
 	var answer schedule.MemberState
 	if s := m.gate.State(); s != nil && s.Generation == q.Generation && s.Seal.Phase != seal.Replaced {

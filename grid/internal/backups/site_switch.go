@@ -31,6 +31,12 @@ const (
 
 var errSwitchOver = errors.New("the switch has ended")
 
+// dueSwitch is the record of a switch that needs a mark, with the claims for its promotion.
+type dueSwitch struct {
+	seal.Record
+	claims [][]byte
+}
+
 // driveSwitch follows the site's record until ctx ends. It passes the attempt each record that calls for a log object.
 func (a *attempt) driveSwitch(ctx context.Context) {
 	var done seal.Record
@@ -51,13 +57,14 @@ func (a *attempt) driveSwitch(ctx context.Context) {
 	}
 }
 
-func (a *attempt) driveStep(ctx context.Context, r seal.Record) error {
+func (a *attempt) driveStep(ctx context.Context, r seal.Record) (err error) {
+	due := dueSwitch{Record: r}
 	switch r.Phase {
 	case seal.Draining:
 		a.awaitJobs(ctx, r)
 		return a.advance(ctx, r, seal.Switching, "")
 	case seal.Switching:
-		if err := a.prepare(ctx, r); err != nil {
+		if due.claims, err = a.prepare(ctx, r); err != nil {
 			return a.advance(ctx, r, seal.Abandoned, err.Error())
 		}
 	case seal.Abandoned:
@@ -65,7 +72,7 @@ func (a *attempt) driveStep(ctx context.Context, r seal.Record) error {
 		return nil
 	}
 	select {
-	case a.switchDue <- r:
+	case a.switchDue <- due:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -126,25 +133,28 @@ func (a *attempt) hasQueues() bool {
 	return false
 }
 
-// prepare brings all members to the last step. The sinks stop before the last mark, so that none gets ahead of it by an expiry.
-func (a *attempt) prepare(ctx context.Context, r seal.Record) error {
+// prepare brings all members to the last step, and returns the claims. The sinks stop before the last mark, so that none gets
+// ahead of it by an expiry.
+func (a *attempt) prepare(ctx context.Context, r seal.Record) (claims [][]byte, _ error) {
 	ctx, cancel := a.whileIn(ctx, r, switchTime)
 	defer cancel()
 	flushed, err := a.stepAll(ctx, r, seal.Synced)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	backoff.Pause(ctx, settleTime)
 	if _, err := a.stepAll(ctx, r, seal.Fenced); err != nil {
-		return err
+		return nil, err
 	}
 	if !flushed {
 		if err := a.flushSinks(ctx); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	_, err = a.stepAll(ctx, r, seal.Stopped)
-	return err
+	if _, err := a.stepAll(ctx, r, seal.Stopped); err != nil {
+		return nil, err
+	}
+	return a.collectClaims(ctx, r)
 }
 
 // flushSinks flushes the sinks that are not paused. One that keeps no watermarks could not catch up at the other site.
@@ -188,7 +198,8 @@ func (m *Manager) takeStep(ctx context.Context, q *schedule.SiteRequest) error {
 }
 
 // endSwitch follows the first mark after driveSwitch has passed a record. It promotes the other site, or unseals this one.
-func (a *attempt) endSwitch(ctx context.Context, r seal.Record) error {
+func (a *attempt) endSwitch(ctx context.Context, due dueSwitch) error {
+	r := due.Record
 	switch s := a.gate.State(); {
 	case s == nil || s.Seal != r:
 		return nil
@@ -197,6 +208,7 @@ func (a *attempt) endSwitch(ctx context.Context, r seal.Record) error {
 	case a.writer.Catalog().Restorable().Open() == nil:
 		return a.advance(ctx, r, seal.Abandoned, "the backup has a gap, and its new snapshot is not complete yet")
 	}
+	a.writer.SetClaims(due.claims)
 	if err := a.writer.Promote(ctx, r.To, true); err != nil {
 		return err
 	}

@@ -217,7 +217,14 @@ func (f *Follower) Finish(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return x.end(account, forksOf(f.cut, x.index), now)
+	forks := forksOf(f.cut, x.index)
+	if err := x.end(forks, now); err != nil {
+		return err
+	}
+	if err := f.r.carryClaims(ctx, f.store, &p.Promotion, forks); err != nil {
+		return err
+	}
+	return f.store.SetMeta(store.MetaCluster, account)
 }
 
 // log reads one log object. It fails with fs.ErrNotExist if there is none.

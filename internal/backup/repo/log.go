@@ -36,6 +36,9 @@ type Head struct {
 	Mark      *Mark       `json:"mark,omitempty"`
 	Loss      *Loss       `json:"loss,omitempty"`
 	Primary   Primary     `json:"primary,omitzero"`
+	// Claims are those of each partition, as space.Partition.EncodeClaims returns them. Only the object of a planned promotion
+	// has them.
+	Claims [][]byte `json:"claims,omitempty"`
 }
 
 // Mark is a cut of all partitions at one moment. The log, up to and including the mark's object, has all

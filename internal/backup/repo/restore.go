@@ -71,7 +71,10 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err != nil {
 		return to, err
 	}
-	return to, x.end(account, forksOf(cut, x.index), now)
+	if err := x.end(forksOf(cut, x.index), now); err != nil {
+		return to, err
+	}
+	return to, s.SetMeta(store.MetaCluster, account)
 }
 
 // loadSnapshot fills an empty store with a snapshot.
@@ -230,8 +233,8 @@ func (x *replay) updateAccount() error {
 	return x.account.Update(latest)
 }
 
-// end gives the partitions their final positions, moves their clocks on to now, and writes the account.
-func (x *replay) end(account []byte, forks []Fork, now time.Time) error {
+// end gives the partitions their final positions, and moves their clocks on to now.
+func (x *replay) end(forks []Fork, now time.Time) error {
 	for p, info := range x.index {
 		s, at := &x.next[p], forks[p].Position()
 		s.History, s.Through = at.History, at.Seq
@@ -239,8 +242,5 @@ func (x *replay) end(account []byte, forks []Fork, now time.Time) error {
 			s.Clock = max(s.Clock, space.Time(now.UnixNano()-info.Zero))
 		}
 	}
-	if err := x.setMarks(); err != nil {
-		return err
-	}
-	return x.store.SetMeta(store.MetaCluster, account)
+	return x.setMarks()
 }

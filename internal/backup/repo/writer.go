@@ -28,7 +28,7 @@ type Writer struct {
 
 // Append returns a writer that continues after head, in the name of a cluster and with a host's term.
 func (r *Repository) Append(head Head, cluster string, term uint64) *Writer {
-	head.Cluster, head.Term, head.Seqs = cluster, term, slices.Clone(head.Seqs)
+	head.Cluster, head.Term, head.Seqs, head.Claims = cluster, term, slices.Clone(head.Seqs), nil
 	return &Writer{r: r, head: head}
 }
 

@@ -44,6 +44,14 @@ type SiteRequest struct {
 	Generation uint64    `json:"generation,omitempty"`
 	Switch     uint64    `json:"switch,omitempty"`
 	Step       seal.Step `json:"step,omitempty"`
+	// Claims asks the leader of a partition for a page of its claims, after that step.
+	Claims *ClaimCursor `json:"claims,omitempty"`
+}
+
+// ClaimCursor names the claims of a partition whose numbers are above After.
+type ClaimCursor struct {
+	Partition space.PartitionID `json:"partition"`
+	After     space.Seq         `json:"after"`
 }
 
 // MemberState is the part of a member's seal.State that others ask for.
@@ -51,6 +59,9 @@ type MemberState struct {
 	Confirmed bool      `json:"confirmed"`
 	Forced    bool      `json:"forced"`
 	Step      seal.Step `json:"step"`
+	// Claims and Next alone answer a request for claims, as space.Partition.EncodeClaims does.
+	Claims []byte    `json:"claims,omitempty"`
+	Next   space.Seq `json:"next,omitempty"`
 }
 
 // Lease says that a host has stored an object with a MaxLag, which it had begun Age ago. It is zero if the host has stored none.
