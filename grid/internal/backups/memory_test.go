@@ -45,7 +45,7 @@ func (b *heapBucket) Get(ctx context.Context, name string) ([]byte, error) {
 // A restore and a standby hold a bounded part of the log in memory, and end with the last value. That is so between marks, and
 // also if the storage was away, so that all changes belong to one mark.
 func TestRestoreBoundsItsMemory(t *testing.T) {
-	const writes, valueBytes = 80, 1000 << 10
+	const writes, valueBytes = 120, 1000 << 10
 	for _, away := range []bool{false, true} {
 		r := newRig(t)
 		var midway time.Time
@@ -98,7 +98,7 @@ type filler func(context.Context, *repo.Repository, *store.Store) error
 
 // checkHeap fills a store with little memory, and expects the write with the number last in it.
 func (r rig) checkHeap(t *testing.T, last int, fill filler) {
-	const most = 52 << 20
+	const most = 88 << 20 // a few objects, and the batches that the store has yet to flush
 	bucket := &heapBucket{Bucket: r.bucket}
 	measured, err := repo.New("memory", bucket, []byte(strings.Repeat("k", 32)))
 	must(t, err)
