@@ -299,6 +299,7 @@ type Loader struct {
 	spaces     map[ID]*loading
 	txns       storedTxns
 	locked     map[entryKey]struct{} // by txns
+	claims     []byte                // see takeClaims
 }
 
 // loading is a space whose entries come in the order of the store.
@@ -361,7 +362,7 @@ func NewLoader(from Loaded) *Loader {
 // history ended, before any entry is added: nobody else changes what they have locked. Their
 // outcomes are to be asked for at once, as their coordinators speak to the history before.
 func (l *Loader) Resume(unfinished []byte) (err error) {
-	if l.txns, err = readTxns(unfinished); err != nil {
+	if l.txns, err = readTxns(l.takeClaims(unfinished)); err != nil {
 		return err
 	}
 	l.locked = map[entryKey]struct{}{}
@@ -447,6 +448,9 @@ func (l *Loader) Partition() (*Partition, error) {
 		}
 	}
 	if err := l.p.restoreTxns(&l.txns); err != nil {
+		return nil, err
+	}
+	if err := l.hideClaimed(); err != nil {
 		return nil, err
 	}
 	return l.p, nil
