@@ -90,7 +90,7 @@ func (g *Grid) doLocal(ctx context.Context, l *localOp) (space.Result, error) {
 	if g.seal == nil || g.seal.State() == nil {
 		return l.view.Do(ctx, &l.op, l.expected)
 	}
-	if err := g.awaitUnsealed(ctx); err != nil {
+	if err := router.AwaitUnsealed(ctx, g.seal, seal.Request); err != nil {
 		return space.Result{}, err
 	}
 	result, err := l.view.Do(ctx, &l.op, l.expected)
@@ -98,17 +98,6 @@ func (g *Grid) doLocal(ctx context.Context, l *localOp) (space.Result, error) {
 		err = rpc.SealedAfter(g.seal.State().Refusal(seal.Request))
 	}
 	return result, err
-}
-
-// awaitUnsealed waits out a refusal that may pass, for as long as a router would retry.
-func (g *Grid) awaitUnsealed(ctx context.Context) error {
-	if refusal := g.seal.State().Refusal(seal.Request); refusal == nil || refusal.Final {
-		return rpc.Sealed(refusal)
-	}
-	ctx, cancel := router.Bounded(ctx)
-	defer cancel()
-	_ = g.seal.Await(ctx) // the refusal says more
-	return rpc.Sealed(g.seal.State().Refusal(seal.Request))
 }
 
 // checkLocalOps returns the first refusal of an operation on an eventual space.

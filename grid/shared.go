@@ -12,7 +12,7 @@ import (
 func (g *Grid) initHandle() {
 	g.handle = handle.Handle{
 		Router: g.router, Snapshots: g.snapshots, Closed: &g.closed, Host: &g.host, Log: g.log,
-		Secured: g.gate != nil, Embedded: g.node != nil,
+		Secured: g.gate != nil, Embedded: g.node != nil, Seal: g.seal,
 	}
 }
 

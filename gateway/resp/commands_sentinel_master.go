@@ -141,7 +141,9 @@ func (f *masterFinder) look(ctx context.Context) (v masterView) {
 			v.members = append(v.members, m)
 		}
 	}
-	v.master, v.known = chooseMaster(v.members, status.leaders[int(id)])
+	if !siteSealed(g) { // otherwise clients shall ask another site
+		v.master, v.known = chooseMaster(v.members, status.leaders[int(id)])
+	}
 	return v
 }
 

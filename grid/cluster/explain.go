@@ -8,6 +8,9 @@ import (
 )
 
 func (n *localNode) Explain(ctx context.Context, g GroupID, q Match) (Explained, error) {
+	if err := n.refuseSealed(); err != nil {
+		return Explained{}, err
+	}
 	h := n.replicaOf(g)
 	if h == nil {
 		return Explained{}, &NotLeaderError{Group: g}

@@ -72,7 +72,6 @@ type localNode struct {
 	copyThrottle copyThrottle
 	dismissal    removalHandler
 	connectors   connectorPlane
-	replacement  replacement
 	front        router.Forwarder // the entry point for callers
 
 	groups [control.GroupLimit + 1]atomic.Pointer[groupReplica]
@@ -125,7 +124,6 @@ func newNode(cfg NodeConfig) *localNode {
 		n.monitor.Limits.Scripts = budget.NewPool(n.sizes.Scripts)
 	}
 	n.capacity = capacity.NewManager(n.Member, nodeOfMember{n}, &n.wg, n.capacityConfig())
-	n.replacement.ended, n.replacement.end = context.WithCancelCause(context.Background()) //nolint:fatcontext // it derives from no other
 	return n
 }
 

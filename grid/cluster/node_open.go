@@ -16,9 +16,9 @@ const metaAttempt = "attempt/"
 func (n *localNode) serve() {
 	n.opened.Store(true)
 	s := &rpc.Server{Service: newMeteredService(n), MemberCall: n.memberCall, Export: n.ExportTo, Dispatch: n.dispatch.Answer}
-	s.Views, s.Channels, s.Notices = untilReplaced{n.views, &n.replacement}, untilReplaced{n.bus, &n.replacement}, commitNotices{n}
+	s.Views, s.Channels, s.Notices = untilReplaced{n.views, &n.monitor.Seal}, untilReplaced{n.bus, &n.monitor.Seal}, commitNotices{n}
 	n.security.admission = n.monitor.Admission
-	n.Mux.Handle(wire.PurposeWorker, n.replacement.serveConn(n.dispatch.serveWorker))
+	n.Mux.Handle(wire.PurposeWorker, closeWhenReplaced(&n.monitor.Seal, n.dispatch.serveWorker))
 	n.Mux.Handle(wire.PurposeRequests, n.security.serveRequests(s))
 	if n.security.admin != nil {
 		n.security.admin.Handle(wire.PurposeRequests, func(nc net.Conn) { n.security.serveOperator(nc, s) })

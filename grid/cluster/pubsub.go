@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 func (n *localNode) PubSub() (*pubsub.Bus, pubsub.Keyspace) { return n.bus, memberKeyspace{n} }
@@ -56,7 +57,8 @@ func newMemberBus(n *localNode) *pubsub.Bus {
 	relay := &relayLinks{peers: n.Member, links: rpc.NewLinks(n.DialMember), boots: map[string]uint64{}}
 	relay.links.Relays, relay.links.NoPings = n.Links.Relays, true
 	return pubsub.New(pubsub.Config{
-		Env: pubsubEnv(n.router, n.ID), Self: string(n.ID), Refresh: n.router.Agree,
+		Admit: func(ctx context.Context) error { return router.AwaitUnsealed(ctx, &n.monitor.Seal, seal.Settle) },
+		Env:   pubsubEnv(n.router, n.ID), Self: string(n.ID), Refresh: n.router.Agree,
 		Call: relay.call, CloseLinks: func() { _ = relay.links.Close() }, // it never fails
 		AwaitAlive: func(ctx context.Context, member string) {
 			gossiped, decided := n.Peering.Changed(), n.States.Changed()

@@ -7,16 +7,25 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // A site that is not the primary is sealed: see package seal. The gate is checked before a request is served, and again before a
 // write is acknowledged. So every acknowledged write was committed before its leader's gate closed, and a later cut has it.
-// Snapshots and changelogs stay readable, because the backup and the search for lost writes need them.
+// Copies of the whole grid, and the changelogs between members, stay readable: the backup and the search for lost writes need them.
 
 // refuseSealed returns the refusal of a new request, or nil.
 func (n *localNode) refuseSealed() error {
 	return rpc.Sealed(n.monitor.Seal.State().Refusal(seal.Request))
+}
+
+// answerSnapshot serves a request about a snapshot, unless that is a client's read at a sealed site.
+func (n *localNode) answerSnapshot(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
+	if err := n.refuseSealed(); err != nil && !q.AllowedWhileSealed() {
+		return nil, err
+	}
+	return n.cuts.Answer(ctx, q)
 }
 
 // useOf classifies a command for the gate.
@@ -68,15 +77,18 @@ func (n *localNode) observeSite() {
 	n.monitor.Seal.Observe(func() string { return n.Cluster.State().Backups() })
 }
 
-// watchSeal acts on changes of the gate until the member closes. It ends the long polls of a sealed site, so that their clients
-// look for the primary. And it snapshots the control state once that has a site: after a restart, a partition may have a leader
-// before the control log is replayed, and the gate must be closed by then.
+// watchSeal acts on changes of the gate until the member closes. It ends the long polls of a sealed site and the subscriptions of a
+// replaced one, so that their clients look for the primary. And it snapshots the control state once that has a site: after a
+// restart, a partition may have a leader before the control log is replayed, and the gate must be closed by then.
 func (n *localNode) watchSeal() {
 	var persisted seal.Site
 	for n.Ctx.Err() == nil {
 		changed := n.monitor.Seal.Changed()
 		state := n.monitor.Seal.State()
-		if n.replacement.note(state); state != nil && state.Seal.Phase.Sealed() {
+		if state != nil && state.Seal.Phase == seal.Replaced {
+			n.bus.EndSubscriptions(rpc.Sealed(state.Refusal(seal.Request)))
+		}
+		if state != nil && state.Seal.Phase.Sealed() {
 			for i := range n.groups {
 				if h := n.groups[i].Load(); h != nil {
 					h.callers.release()

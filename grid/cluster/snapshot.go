@@ -30,7 +30,7 @@ func (n *localNode) askSnapshot(ctx context.Context, svc Service, q *snapshot.Re
 		if remote, ok := svc.(*Remote); ok {
 			return rpc.AskSnapshot(ctx, remote, q)
 		}
-		return n.cuts.Answer(ctx, q)
+		return n.answerSnapshot(ctx, q)
 	}
 	if n.Guard() != nil {
 		return n.Guard().Snapshot(ctx, q, ask)
@@ -41,7 +41,7 @@ func (n *localNode) askSnapshot(ctx context.Context, svc Service, q *snapshot.Re
 // Snapshot implements rpc.Snapshotter. It counts one step of a query or of an aggregation.
 func (c *meteredService) Snapshot(ctx context.Context, q *snapshot.Request) (*snapshot.Reply, error) {
 	began := time.Now()
-	reply, err := c.n.cuts.Answer(ctx, q)
+	reply, err := c.n.answerSnapshot(ctx, q)
 	if q.Op == snapshot.OpScan {
 		op, result := "query", err
 		if q.Spec != nil {

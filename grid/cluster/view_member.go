@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/recordfile"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // pendingDir is where a member saves writes to eventual spaces, below NodeConfig.Dir.
@@ -29,6 +30,7 @@ func newMemberViews(n *localNode) *view.Set {
 	cfg := view.Config{
 		Cluster: viewCluster{n.router}, Member: memberViews{n}, Instance: string(n.ID),
 		Unavailable: ErrUnavailable, Closed: rpc.ErrAfterClose, Logger: n.Log, NoRoom: n.capacity.EventualRefusal,
+		Admit: func(ctx context.Context) error { return router.AwaitUnsealed(ctx, &n.monitor.Seal, seal.Request) },
 	}
 	if n.cfg.Dir != "" {
 		cfg.Dir = recordfile.Dir{FS: n.cfg.Logs.FS, Path: filepath.Join(n.cfg.Dir, pendingDir)}
@@ -99,8 +101,12 @@ func (m memberViews) answerPositions(ctx context.Context, request []byte) ([]byt
 }
 
 // groupPositions returns the encoded positions of a group that this member leads. Like a
-// linearizable read, it reads first and checks with a quorum afterwards.
+// linearizable read, it reads first and checks with a quorum afterwards. Positions prove that a view or a
+// client's cache is current, so a site that may not be the primary gives none.
 func (m memberViews) groupPositions(ctx context.Context, g GroupID, flush bool) ([]byte, error) {
+	if refusal := m.n.monitor.Seal.State().Refusal(seal.Settle); refusal != nil {
+		return nil, rpc.Sealed(refusal)
+	}
 	h, l, err := m.n.leading(g)
 	if err != nil {
 		return nil, err

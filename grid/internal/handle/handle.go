@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // ErrUnformed is returned by calls that need the partition count before the member knows it.
@@ -63,6 +64,7 @@ type Handle struct {
 	Log       *slog.Logger // nil: remote
 	Secured   bool         // the rights of a context's user are checked
 	Embedded  bool         // the member is in this process, so entries alias its memory
+	Seal      *seal.Gate   // nil: remote
 
 	hints partitionHints
 }

@@ -3,17 +3,39 @@ package handle
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
-// follow is Follow for the watcher's request. With WatchOptions.Consistent, the entries come from a
-// snapshot of the grid, and the changes continue from its positions.
+// follow is stream, which in a member begins only while the site serves, and ends when that is replaced. The member port does the
+// same for a client.
 func (w *Watcher) follow(ctx context.Context, send func(rpc.FollowItem) error) error {
+	if w.h.Seal == nil {
+		return w.stream(ctx, send)
+	}
+	return router.UntilReplaced(ctx, w.h.Seal, func(ctx context.Context) error {
+		for errors.Is(router.AwaitUnsealed(ctx, w.h.Seal, seal.Request), seal.ErrSealed) {
+			if !backoff.Pause(ctx, backoff.Max) {
+				return context.Cause(ctx)
+			}
+			if w.h.Closed.Load() {
+				return rpc.ErrAfterClose
+			}
+		}
+		return w.stream(ctx, send)
+	})
+}
+
+// stream is Follow for the watcher's request. With WatchOptions.Consistent, the entries come from a
+// snapshot of the grid, and the changes continue from its positions.
+func (w *Watcher) stream(ctx context.Context, send func(rpc.FollowItem) error) error {
 	if !w.consistent {
 		return w.h.Router.Follow(ctx, w.req, send)
 	}
@@ -91,7 +113,8 @@ func (w *Watcher) trySnapshot(ctx context.Context, send func(rpc.FollowItem) err
 		w.scope.addAll(w.h.KnownSpaces(ctx))
 	}
 	for _, id := range w.scope.ids() {
-		for page, err := range s.Held.Scan(ctx, snapshot.Query{Space: id, Archive: true, Hidden: true}) {
+		// The limit is never reached. It tells this scan from a backup's, which a sealed site would serve.
+		for page, err := range s.Held.Scan(ctx, snapshot.Query{Space: id, Archive: true, Hidden: true, Limit: math.MaxInt}) {
 			if errors.Is(err, space.ErrNoSpace) && w.scope.single() == 0 {
 				break // a watch of several spaces outlives the drop of one
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
 // SnapshotCluster implements snapshot.Cluster with a router.
@@ -63,7 +64,14 @@ func (c SnapshotCluster) AskMember(ctx context.Context, member string, q *snapsh
 		if err == nil {
 			reply, err = c.Ask(ctx, svc, q)
 		}
-		switch {
+		switch refusal, sealed := errors.AsType[*seal.Error](err); {
+		case sealed && !c.Router.afterSeal(ctx, err):
+			return nil, err
+		case sealed && refusal.Final: // a client takes the next snapshot at the primary
+			return &snapshot.Reply{Lost: refusal.Why}, nil
+		case sealed && !backoff.Pause(ctx, wait):
+			return nil, err
+		case sealed:
 		case err == nil || !rpc.Repeatable(err) || errors.Is(err, rpc.ErrRouterClosed):
 			return reply, err
 		case errors.Is(err, rpc.ErrOverloaded) && backoff.Pause(ctx, wait):

@@ -32,6 +32,11 @@ func (e *StaleError) Error() string {
 
 // begin makes sure that a read may go ahead, and returns the time on the process clock.
 func (v *View) begin(ctx context.Context, c Consistency) (time.Duration, error) {
+	if admit := v.set.cfg.Admit; admit != nil {
+		if err := admit(ctx); err != nil {
+			return 0, err
+		}
+	}
 	if err := v.ready(ctx); err != nil {
 		return 0, err
 	}
@@ -47,7 +52,7 @@ func (v *View) begin(ctx context.Context, c Consistency) (time.Duration, error) 
 	return now, v.Err()
 }
 
-// Get returns the entry under a key. It blocks only while the view loads or waits for an own write.
+// Get returns the entry under a key. It blocks only while the view loads, waits for an own write, or is not admitted.
 // The entry's slices must not be modified.
 func (v *View) Get(ctx context.Context, key []byte, c Consistency) (e space.Entry, ok bool, err error) {
 	now, err := v.begin(ctx, c)

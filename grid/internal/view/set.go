@@ -33,6 +33,8 @@ type Config struct {
 	// NoRoom returns the error for a write that would grow an eventual space, or nil if the members have room for
 	// it. It must not block, and may be nil.
 	NoRoom func() error
+	// Admit is called before each read, and fails while the member may not serve. It may block, and is nil in a client.
+	Admit  func(context.Context) error
 	Logger *slog.Logger // nil discards
 }
 

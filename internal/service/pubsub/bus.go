@@ -23,6 +23,8 @@ type Config struct {
 	AwaitAlive func(ctx context.Context, member string)
 	// Refresh blocks until the member's control state is up to date.
 	Refresh func(ctx context.Context) error
+	// Admit fails while the member may not serve clients. It may block, and may be nil.
+	Admit func(ctx context.Context) error
 }
 
 // Bus is pub/sub on one member. It is safe for concurrent use.
@@ -53,12 +55,22 @@ func New(cfg Config) *Bus {
 	return b
 }
 
-// Ready fails unless the Bus is open and every member supports pub/sub.
+// Ready fails unless the Bus is open, its member may serve, and every member supports pub/sub.
 func (b *Bus) Ready(ctx context.Context) error {
 	if b.ctx.Err() != nil {
 		return b.cfg.Closed
 	}
+	if b.cfg.Admit != nil {
+		if err := b.cfg.Admit(ctx); err != nil {
+			return err
+		}
+	}
 	return b.cfg.Ready(ctx)
+}
+
+// EndSubscriptions ends all subscriptions, and refuses later ones, with an error that matches ErrMissed and cause.
+func (b *Bus) EndSubscriptions(cause error) {
+	b.table.endAll(fmt.Errorf("%w: %w", ErrMissed, cause), true)
 }
 
 // Check implements Broker.

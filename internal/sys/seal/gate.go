@@ -20,6 +20,25 @@ type Gate struct {
 
 	mu      sync.Mutex // held while state is replaced
 	backups string     // as last observed
+
+	once     sync.Once
+	replaced context.Context
+	replace  context.CancelCauseFunc
+}
+
+// Replaced returns a context that ends when the site has been replaced. Its cause is the *Error that says so.
+func (g *Gate) Replaced() context.Context {
+	g.once.Do(func() { g.replaced, g.replace = context.WithCancelCause(context.Background()) }) //nolint:fatcontext // it derives from no other
+	return g.replaced
+}
+
+// publish replaces the state. The caller holds mu.
+func (g *Gate) publish(s *State) {
+	g.state.Store(s)
+	if s != nil && s.Seal.Phase == Replaced && g.Replaced().Err() == nil {
+		g.replace(s.Refusal(Request))
+	}
+	g.changed.Notify()
 }
 
 // State returns the current state, which is nil without a site.
@@ -50,8 +69,7 @@ func (g *Gate) Observe(backups func() string) {
 	defer g.mu.Unlock()
 	if text := backups(); text != g.backups {
 		g.backups = text
-		g.state.Store(g.State().with(new(ParseSite(text))))
-		g.changed.Notify()
+		g.publish(g.State().with(new(ParseSite(text))))
 	}
 }
 
@@ -62,8 +80,7 @@ func (g *Gate) edit(generation uint64, change func(*State)) {
 	if old := g.State(); old != nil && old.Generation == generation {
 		next := *old
 		if change(&next); next != *old {
-			g.state.Store(&next)
-			g.changed.Notify()
+			g.publish(&next)
 		}
 	}
 }
