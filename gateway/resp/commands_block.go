@@ -170,7 +170,7 @@ func (cs *connState) waitLimits(ctx context.Context, c Command, timeout time.Dur
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(cmp.Or(timeout, math.MaxInt64), func() { cancel(errWaitTimeout) })
 	cs.commands.blocked.add(cs.session.ID(), cancel)
-	unwatch := func() {}
+	unwatch, unwatchSite := func() {}, cancelWhenReplaced(cs.commands.grid, cancel)
 	if who := cs.login.who; who != nil {
 		spec, _ := cs.commands.table.Resolve(c)
 		need, db := cs.commands.actions[spec].need, cs.session.DB()
@@ -178,6 +178,7 @@ func (cs *connState) waitLimits(ctx context.Context, c Command, timeout time.Dur
 	}
 	return ctx, func() {
 		unwatch()
+		unwatchSite()
 		timer.Stop()
 		cs.commands.blocked.end(cs.session.ID(), nil)
 	}
