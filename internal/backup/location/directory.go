@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/disk/folder"
@@ -25,8 +26,8 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	dir := filepath.Dir(d.path(name))
-	if err := makeDir(dir); err != nil {
+	dir, members := filepath.Dir(d.path(name)), d.membersOwner()
+	if err := makeDir(dir, members); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(dir, ".writing-")
@@ -34,22 +35,26 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	if err = errors.Join(err, members.give(f.Stat, f.Chown), f.Sync(), f.Close()); err == nil {
 		err = os.Link(f.Name(), d.path(name))
 	}
 	return errors.Join(err, os.Remove(f.Name()), folder.Sync(nil, dir))
 }
 
 // makeDir creates a directory and its parents durably.
-func makeDir(dir string) error {
+func makeDir(dir string, o owner) error {
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := makeDir(filepath.Dir(dir)); err != nil {
+	if err := makeDir(filepath.Dir(dir), o); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
+	}
+	stat := func() (fs.FileInfo, error) { return os.Lstat(dir) }
+	if err := o.give(stat, func(user, group int) error { return os.Lchown(dir, user, group) }); err != nil {
+		return errors.Join(err, os.Remove(dir))
 	}
 	return folder.Sync(nil, filepath.Dir(dir))
 }
@@ -66,13 +71,14 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, repo.MaxObjectBytes))
 }
 
-// List fails if the root is absent, so that a volume that is not mounted does not pass for an empty one.
+// List fails if the root is absent, so that a volume that is not mounted does not pass for an empty one. As in a bucket, the name of
+// a file lists nothing.
 func (d directory) List(_ context.Context, dir string) ([]string, error) {
-	if _, err := os.Stat(string(d)); err != nil {
+	if _, err := os.Stat(string(d) + string(filepath.Separator)); err != nil {
 		return nil, fmt.Errorf("%w (check the path, and that its volume is mounted)", err)
 	}
 	files, err := os.ReadDir(d.path(dir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return nil, err
 	}
 	names := make([]string, len(files))

@@ -25,6 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
@@ -36,7 +37,13 @@ const (
 	requestTries = 3
 	// downloadTries limits the downloads of an object whose body breaks off.
 	downloadTries = 5
+	// conflictTries limits the puts of an object that meet a concurrent one. The pause between them doubles from conflictPause.
+	conflictTries = 8
+	conflictPause = 20 * time.Millisecond
 )
+
+// errConflict is the answer to a conditional put that has met another request for its object. It has stored nothing.
+var errConflict = errors.New("the storage keeps answering that another request is writing the object (repeat it)")
 
 // s3Bucket is a repo.Bucket under a prefix of an S3 bucket.
 type s3Bucket struct {
@@ -124,9 +131,13 @@ func transport(secure bool, ca []byte) (*http.Transport, error) {
 	return t, nil
 }
 
-// Put accepts a name that is taken by equal content. That is an earlier try of this put, whose answer was lost.
+// Put accepts a name that is taken by equal content. That is an earlier try of this put, whose answer was lost. It repeats a put
+// that has met a concurrent one, because either may yet win.
 func (b *s3Bucket) Put(ctx context.Context, name string, data []byte) error {
 	err := b.create(ctx, name, data)
+	for try, pause := 1, conflictPause; errors.Is(err, errConflict) && try < conflictTries && backoff.Pause(ctx, pause); try, pause = try+1, 2*pause {
+		err = b.create(ctx, name, data)
+	}
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -204,6 +215,8 @@ func (b *s3Bucket) explain(err error) error {
 		return fs.ErrNotExist
 	case "PreconditionFailed":
 		return fs.ErrExist
+	case "ConditionalRequestConflict", "OperationAborted":
+		return errConflict
 	case "NoSuchBucket":
 		return fmt.Errorf("there is no bucket %q (create it, or check endpoint and path-style)", b.bucket)
 	case "InvalidAccessKeyId", "InvalidToken", "ExpiredToken":

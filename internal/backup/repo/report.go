@@ -67,10 +67,15 @@ func (r *Repository) Forget(ctx context.Context, site string) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("backup: list %s: %w", r.Place, err)
 	}
+	count := 0
 	for _, member := range members {
-		err = errors.Join(err, r.Withdraw(ctx, site, member))
+		reports, failed := r.numbers(ctx, progressDir(site, member))
+		if len(reports) > 0 { // other programs may leave files there
+			count, failed = count+1, r.Withdraw(ctx, site, member)
+		}
+		err = errors.Join(err, failed)
 	}
-	return len(members), err
+	return count, err
 }
 
 // Reports returns the last report of each member of each standby site, ordered by site and member.
