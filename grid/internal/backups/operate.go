@@ -145,6 +145,9 @@ func (m *Manager) add(ctx context.Context, all []schedule.Definition, def schedu
 		if _, err := m.check(ctx, &def, false); err != nil {
 			return nil, err
 		}
+		if err := m.checkFence(ctx, &def); err != nil {
+			return nil, err
+		}
 	}
 	if def.MaxLag > 0 && old.MaxLag == 0 {
 		return all, m.beginLog(ctx, &def)

@@ -231,6 +231,18 @@ func liftsMaxLag(old *schedule.Definition, q *schedule.Request) bool {
 	return old.MaxLag > 0 && (q.Do == schedule.DoRemove || q.Do == schedule.DoAdd && q.Definition.MaxLag == 0)
 }
 
+// checkFence refuses, for a backup with a site, a storage that could not decide between a promotion and a put of the primary.
+func (m *Manager) checkFence(ctx context.Context, def *schedule.Definition) error {
+	if def.Site == "" {
+		return nil
+	}
+	r, err := m.open(def.To)
+	if err != nil {
+		return err
+	}
+	return r.ProbeRace(ctx)
+}
+
 // beginLog writes a first log object before a backup gets a MaxLag. An empty storage is then always the wrong one, such as the
 // mount point of a lost volume, also for a host that has just started.
 func (m *Manager) beginLog(ctx context.Context, def *schedule.Definition) error {
