@@ -99,6 +99,9 @@ func (a *attempt) open(ctx context.Context) (err error) {
 	if err == nil {
 		err = a.checkOwner(a.repository, &head, &a.def, a.def.TakenFrom)
 	}
+	if err == nil {
+		head, err = a.awaitLease(ctx, head)
+	}
 	if err != nil {
 		return err
 	}

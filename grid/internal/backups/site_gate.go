@@ -268,7 +268,7 @@ func (m *Manager) answerMember(ctx context.Context, q *schedule.SiteRequest) ([]
 	}
 	var answer schedule.MemberState
 	if s := m.gate.State(); s != nil && s.Generation == q.Generation && s.Seal.Phase != seal.Replaced {
-		answer = schedule.MemberState{Confirmed: s.Confirmed, Forced: s.Forced, Step: s.Step}
+		answer = schedule.MemberState{Confirmed: s.Confirmed, Forced: s.Forced, Leased: s.Leased(), Step: s.Step}
 	}
 	return json.Marshal(answer)
 }

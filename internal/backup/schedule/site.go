@@ -50,6 +50,7 @@ type SiteRequest struct {
 type MemberState struct {
 	Confirmed bool      `json:"confirmed"`
 	Forced    bool      `json:"forced"`
+	Leased    bool      `json:"leased,omitempty"`
 	Step      seal.Step `json:"step"`
 }
 

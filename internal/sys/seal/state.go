@@ -81,6 +81,11 @@ func (s *State) Refusal(u Use) *Error {
 	return nil
 }
 
+// Leased reports whether the MaxLag of the last stored object has not passed, or was lifted.
+func (s *State) Leased() bool {
+	return s.Forced || s.storedLag > 0 && time.Since(s.stored) < s.lagLimit()
+}
+
 const restoreStorage = "make the storage reachable; if no other site has been promoted, spacegrid site resume --force serves without it"
 
 func (s *State) says(format string, args ...any) string {
