@@ -126,7 +126,7 @@ func (a *app) showPromotion(v *promotionView) error {
 	return a.Show(v, t)
 }
 
-// awaitPromoted waits for the first log object of a new primary, which it writes once all its partitions have leaders.
+// awaitPromoted waits for the first mark of a new primary, which it writes once all its partitions have leaders.
 func (a *app) awaitPromoted(ctx context.Context, r *repo.Repository, p *repo.Primary, wait time.Duration) error {
 	if wait <= 0 {
 		return nil
@@ -138,10 +138,13 @@ func (a *app) awaitPromoted(ctx context.Context, r *repo.Repository, p *repo.Pri
 	defer cancel()
 	for {
 		switch head, err := r.Head(ctx); {
-		case err != nil:
-		case head.Primary.Generation > p.Generation:
+		case err != nil, head.Number < p.Promotion.Fork.Head:
+		case head.Primary.Generation < p.Generation:
+			return fmt.Errorf("site %s has overwritten the promotion of site %s, because the storage has no atomic conditional put; both may serve "+
+				"(stop the members of site %[1]s, and then see spacegrid site status)", head.Primary.Site, p.Site)
+		case head.Primary.Generation > p.Generation, head.Primary.Site != p.Site:
 			return &space.Error{Code: space.CodeConflict, Detail: (&repo.ReplacedError{By: head.Primary}).Error(), Hint: "spacegrid site status shows the sites"}
-		case head.Number > p.Promotion.Fork.Head:
+		case head.Number > p.Promotion.Fork.Head && (head.Mark != nil || head.Begun()):
 			a.Notef("site %s is the primary, and serves", p.Site)
 			return nil
 		}
