@@ -196,6 +196,7 @@ func TestAStandbySite(t *testing.T) {
 		{"ConfigMap/spacegrid", "data spacegrid.yaml", "site: west\nstandby-of: s3://bucket/shop\n"},
 		{"ConfigMap/spacegrid", "data grid.yaml", "interval: 1s\n    keep: 14d\n    max-lag: 30s\n    site: west\n"},
 		{"StatefulSet/spacegrid", "spec template spec containers 0 readinessProbe httpGet path", "/readyz"},
+		{"Job/spacegrid-scale", "spec template spec containers 0 args 7", "--unless-standby=https://spacegrid.spacegrid.svc:7380/primaryz"},
 	} {
 		if got, _ := o.at(c.object, c.path).(string); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s is %q, without %q", c.object, c.path, got, c.want)

@@ -18,6 +18,7 @@ import (
 func (a *app) scaleToCommand() *cobra.Command {
 	var shrink bool
 	var wait time.Duration
+	var probe string
 	c := &cobra.Command{
 		Use: "to MEMBERS", Short: "Set the number of members, and let those with the highest ordinals leave",
 		Long: `The members must be named PREFIX-0, PREFIX-1 and so on, like the pods of a StatefulSet.
@@ -35,7 +36,9 @@ no process: run it before you change the number of processes.`,
 			if len(args) == 2 && (!c.Flags().Changed("wait") || c.Flags().Set("wait", args[1]) != nil) {
 				return cli.Usagef("unexpected %q: write scale to 3, or scale to 3 --wait 10m", args[1])
 			}
-			return a.manage(c, func(ctx context.Context, g *grid.Grid) error {
+			reached := false
+			err = a.manage(c, func(ctx context.Context, g *grid.Grid) error {
+				reached = true
 				err := manage.ScaleTo(ctx, g, members, shrink)
 				switch {
 				case errors.Is(err, cluster.ErrLevel) && len(g.Members()) <= members:
@@ -52,9 +55,14 @@ no process: run it before you change the number of processes.`,
 					return s.Target != nil && s.Target.Members == members && len(s.Target.Leaving) == 0
 				})
 			})
+			if !reached && probe != "" {
+				return a.unlessStandby(c, probe, err)
+			}
+			return err
 		},
 	}
 	c.Flags().BoolVar(&shrink, "copies-may-shrink", false, "proceed even if fewer members remain than the configured number of copies")
+	c.Flags().StringVar(&probe, "unless-standby", "", "URL of the members' /primaryz: succeed without a change if they are a standby site")
 	c.Flags().DurationVar(&wait, "wait", 0, "how long to wait until the surplus members have left; it does not wait for new ones")
 	c.Flags().Lookup("wait").NoOptDefVal = "1h"
 	return c

@@ -15,6 +15,9 @@ spec:
         - --addr={{ .Release.Name }}:7381
         - --ca=/etc/spacegrid/login/ca.crt
         - --token-file=/etc/spacegrid/login/token
+        {{- if (.Values.site).name }}
+        - --unless-standby=https://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:7380/primaryz
+        {{- end }}
       resources:
         requests: {cpu: 10m, memory: 64Mi}
         limits: {memory: 256Mi}
@@ -25,7 +28,7 @@ spec:
 {{- end }}
 
 {{- if .Values.scaleHook.enabled -}}
-{{- /* A standby has no cluster that could answer, and any site may be one. So there the Job runs only if the number changes. */}}
+{{- /* Any site may be a standby, which the Job finds out only after a timeout. So there an upgrade runs it only if the number changes. */}}
 {{- $running := (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name).spec }}
 {{- $unchanged := and (.Values.site).name $running (eq (int $running.replicas) (int .Values.replicas)) -}}
 # Members hand over their data before the StatefulSet stops their pods. If this fails, the upgrade
