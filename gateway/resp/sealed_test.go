@@ -32,8 +32,9 @@ var sealedSamples = map[string]string{
 	"evalsha": "EVALSHA $sha 1 k", "evalsha_ro": "EVALSHA_RO $sha 1 k",
 	"fcall": "FCALL get 1 k", "fcall_ro": "FCALL_RO get 1 k", "exec": "MULTI;GET k;GET l;EXEC",
 	"function|delete": "FUNCTION DELETE lib", "function|restore": "FUNCTION RESTORE $dump FLUSH",
-	"function|load": "FUNCTION LOAD REPLACE #!lua~name=lib\nredis.register_function{function_name='get',flags={'no-writes'},callback=function(KEYS)" + sealedScript + "end}",
-	"space.ack":     "SPACE.ACK default k 1-1", "space.nack": "SPACE.NACK default k 1-1", "space.extend": "SPACE.EXTEND default k 1-1",
+	"function|load": "FUNCTION LOAD REPLACE #!lua~name=lib\n" +
+		"redis.register_function{function_name='get',flags={'no-writes'},callback=function(KEYS)" + sealedScript + "end}",
+	"space.ack": "SPACE.ACK default k 1-1", "space.nack": "SPACE.NACK default k 1-1", "space.extend": "SPACE.EXTEND default k 1-1",
 	"space.alter": "SPACE.ALTER default INDEX n n", "space.drop": "SPACE.DROP default YES",
 	"space.renew": "SPACE.RENEW l $lock", "space.unlock": "SPACE.UNLOCK l $lock",
 }
