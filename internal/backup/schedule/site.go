@@ -58,6 +58,7 @@ type ClaimCursor struct {
 type MemberState struct {
 	Confirmed bool      `json:"confirmed"`
 	Forced    bool      `json:"forced"`
+	Leased    bool      `json:"leased,omitempty"`
 	Step      seal.Step `json:"step"`
 	// Claims and Next alone answer a request for claims, as space.Partition.EncodeClaims does.
 	Claims []byte    `json:"claims,omitempty"`
