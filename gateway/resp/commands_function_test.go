@@ -162,7 +162,8 @@ func TestLimitsOfLibraries(t *testing.T) {
 func TestSweepOfFunctions(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		g, connect := securedPort(t, grid.Config{Together: together})
-		operator, ann := connect(), connect()
+		operator, ann, worker := connect(), connect(), connect()
+		worker("AUTH " + accesstest.Add(t, g, "worker", "own:spacegrid.* own:*"))
 		operator("AUTH " + accesstest.Add(t, g, "operator", "operate"))
 		ann("AUTH " + accesstest.Add(t, g, "ann", "write:default:a*"))
 		load := "FUNCTION LOAD REPLACE " + strconv.Quote(libraryWith("f", "return redis.call('incr', keys[1])"))
@@ -174,6 +175,8 @@ func TestSweepOfFunctions(t *testing.T) {
 			{ann, "FCALL f 1 a", `^:1`},
 			{ann, "FCALL f 1 b", `^-NOPERM`},
 			{ann, load + ";FUNCTION DUMP;SPACE.WRITE " + access.FunctionSpace + " KEY function:f VALUE x", `^(-NOPERM[^\n]*\n){3}$`},
+			{worker, "SPACE.WRITE " + access.FunctionSpace + " KEY function:f VALUE x", `^-NOPERM[^\n]*operate`},
+			{ann, "FCALL f 1 a", `^:2`},
 			{operator, "MULTI;FUNCTION DELETE f;EXEC", `\*1..\+OK`},
 			{ann, "FCALL f 1 a", `^-ERR Function not found`},
 		} {

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
 // SCRIPT LOAD stores a script's source in a system space, so that every member can run it. EVAL only puts
@@ -20,7 +21,7 @@ import (
 
 const (
 	// scriptSpace holds the sources of loaded scripts by their digests. Only members read and write it.
-	scriptSpace = "spacegrid.scripts"
+	scriptSpace = access.ScriptSpace
 	// maxScriptBytes limits a source, and maxStoredScripts the scripts in scriptSpace.
 	maxScriptBytes   = 256 << 10
 	maxStoredScripts = 4096

@@ -50,6 +50,8 @@ const (
 	TaskSpace = systemSpaces + "tasks"
 	// FunctionSpace has the libraries of the Redis port's functions. Operate includes writing it.
 	FunctionSpace = systemSpaces + "functions"
+	// ScriptSpace has the scripts that clients of the Redis port have loaded.
+	ScriptSpace = systemSpaces + "scripts"
 
 	maxRuleBytes = 512
 )
@@ -169,7 +171,7 @@ func (n Need) String() string {
 
 // Allow reports whether a user with these rules has what is needed.
 func (rules Rules) Allow(n Need) bool {
-	if n.Right.IsLevel() && rules.barred(n.Name) {
+	if n.Right.IsLevel() && n.Right > rules.ceiling(n.Name) {
 		return false
 	}
 	for i := range rules {
@@ -180,9 +182,30 @@ func (rules Rules) Allow(n Need) bool {
 	return n.Right == Anyone || n.Right == LoggedIn
 }
 
-// barred reports whether the levels on a space are without effect.
-func (rules Rules) barred(space string) bool {
-	return space == AnswerSpace && !slices.Contains(rules, Rule{Right: Grant})
+// ceiling returns the highest level on a space that rules on spaces can give. Some system spaces hold what Grant or
+// Operate protects, and access to their entries must not bypass that right.
+func (rules Rules) ceiling(space string) Right {
+	switch space {
+	case AnswerSpace:
+		if !slices.Contains(rules, Rule{Right: Grant}) {
+			return 0
+		}
+	case FunctionSpace, ScriptSpace:
+		if !slices.Contains(rules, Rule{Right: Operate}) {
+			return Read
+		}
+	case unitSpace: // a rule with its full name delegates the management of units on purpose
+		level := Read
+		for i := range rules {
+			if r := &rules[i]; r.Right == Operate {
+				return Own
+			} else if r.Right.IsLevel() && r.Name == unitSpace {
+				level = max(level, r.Right)
+			}
+		}
+		return level
+	}
+	return Own
 }
 
 func (r *Rule) allows(n *Need) bool {
@@ -216,10 +239,7 @@ func (r *Rule) impliedLevel(space string) Right {
 
 // Whole returns the highest level that holds for every key of a space, 0 if none does.
 func (rules Rules) Whole(space string) (level Right) {
-	if rules.barred(space) {
-		return 0
-	}
-	return rules.named(space)
+	return min(rules.ceiling(space), rules.named(space))
 }
 
 // named returns the highest level that the rules name for every key of a space.

@@ -138,8 +138,11 @@ func (w *Who) May(n Need) error {
 	switch {
 	case p.Rules.Allow(n):
 		return nil
-	case n.Right.IsLevel() && p.Rules.barred(n.Name):
+	case !n.Right.IsLevel() || n.Right <= p.Rules.ceiling(n.Name):
+	case n.Name == AnswerSpace:
 		return w.lacks("grant, which the use of " + AnswerSpace + " also takes")
+	default:
+		return w.lacks("operate, which a change of " + n.Name + " takes")
 	}
 	return w.lacks(n.String())
 }

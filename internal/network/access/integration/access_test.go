@@ -45,6 +45,40 @@ func TestRulesAgainstTheirText(t *testing.T) {
 	})
 }
 
+// The spaces that hold what only operators may change are read-only for others, also under the pattern for all system
+// spaces. The spaces that workers use are not.
+func TestSpacesOfOperators(t *testing.T) {
+	for _, c := range []struct {
+		rules, space string
+		want         access.Right
+	}{
+		{"own:spacegrid.*", access.FunctionSpace, access.Read},
+		{"own:spacegrid.functions grant", access.FunctionSpace, access.Read},
+		{"own:spacegrid.*", access.ScriptSpace, access.Read},
+		{"own:spacegrid.*", "spacegrid.units", access.Read},
+		{"own:spacegrid.* read:spacegrid.units", "spacegrid.units", access.Read},
+		{"write:spacegrid.units", "spacegrid.units", access.Write},
+		{"operate", "spacegrid.units", access.Own},
+		{"operate", access.FunctionSpace, access.Write},
+		{"admin", access.FunctionSpace, access.Own},
+		{"admin", access.ScriptSpace, access.Own},
+		{"own:spacegrid.*", access.TaskSpace, access.Own},
+		{"own:spacegrid.*", access.LockSpace, access.Own},
+		{"own:spacegrid.*", access.RateSpace, access.Own},
+		{"own:spacegrid.*", access.DeadChangeSpace, access.Own},
+	} {
+		rules, err := access.ParseRules(strings.Fields(c.rules)...)
+		if must(t, err); rules.Whole(c.space) != c.want {
+			t.Errorf("%s gives the level %d on %s, want %d", c.rules, rules.Whole(c.space), c.space, c.want)
+		}
+		for level := access.Read; level <= access.Own; level++ {
+			if got := rules.Allow(access.Need{Right: level, Name: c.space, Key: []byte("k")}); got != (level <= c.want) {
+				t.Errorf("%s allows the level %d on a key of %s: %t", c.rules, level, c.space, got)
+			}
+		}
+	}
+}
+
 // What could be meant in two ways is no rule.
 func TestBadRules(t *testing.T) {
 	for _, text := range []string{"", "read", "read:", "all:*", "read:a*b", "read:a:key", "read:a:*x*", "own:a:k*", "grant:a", "read:a b", "read:a,b"} {
