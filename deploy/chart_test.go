@@ -203,12 +203,13 @@ func TestAStandbySite(t *testing.T) {
 	}
 }
 
-// With workers.rules, the workers' user has exactly those. Without them it keeps the rules of earlier releases.
+// With workers.rules, the workers' user has exactly those. Without them it owns only those system spaces that units use.
 func TestRulesOfWorkers(t *testing.T) {
+	const system = "own:spacegrid.locks own:spacegrid.rates own:spacegrid.tasks own:spacegrid.changes-dead "
 	for values, want := range map[string]string{
 		"workers.rules={run:shop,write:spacegrid.locks:shop/*}": "run:shop write:spacegrid.locks:shop/*",
-		"workers.rules=null":      "own:spacegrid.* own:* call:shop run:shop",
-		"workers.spaces={orders}": "own:spacegrid.* own:orders call:shop run:shop",
+		"workers.rules=null":      system + "own:* call:shop run:shop",
+		"workers.spaces={orders}": system + "own:orders call:shop run:shop",
 	} {
 		var file struct {
 			Users map[string]struct{ Rules []string }
