@@ -37,12 +37,18 @@ var (
 // blockingCommand is a command that can wait for elements.
 type blockingCommand interface {
 	// try makes one attempt, and writes no reply. blocked says that it is not the first. If turn is not nil, the
-	// attempt may take elements only from that key, because others may be ahead at the other keys.
-	try(cs *connState, blocked bool, turn []byte) (done bool, err error)
+	// attempt may take elements freely only from its key, because others may be ahead at the other keys.
+	try(cs *connState, blocked bool, turn *waitTurn) (done bool, err error)
 	// demand says what the command waits for.
 	demand() structop.Demand
 	// undo gives back what the last try has taken.
 	undo(cs *connState) error
+}
+
+// waitTurn is the turn of a blocked client at one of its keys.
+type waitTurn struct {
+	key    []byte
+	waiter *structop.Waiter
 }
 
 // blockedClients are the connections of a port that wait for elements.
@@ -206,7 +212,7 @@ func (cs *connState) retry(ctx context.Context, keys [][]byte, b blockingCommand
 			done, err = b.try(cs, true, nil)
 		}
 		if !done && err == nil {
-			err = waiter.Wait(ctx, func(key []byte) (bool, error) { return b.try(cs, true, key) })
+			err = waiter.Wait(ctx, func(key []byte) (bool, error) { return b.try(cs, true, &waitTurn{key, waiter}) })
 		}
 		if !isPassing(err) {
 			return err

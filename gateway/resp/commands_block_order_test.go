@@ -41,6 +41,12 @@ var blockedScenes = []struct {
 		[]string{"XREADGROUP GROUP g one BLOCK 9000 STREAMS n >", "XREADGROUP GROUP g two BLOCK 9000 STREAMS n >"},
 		"XADD n MAXLEN 1 1 f v;XADD n MAXLEN 1 2 f v;DEL n", `[["n" [["1-0" ["f" "v"]]]]];[["n" [["2-0" ["f" "v"]]]]]`, `"1-0";"2-0";1`,
 	},
+	{[]string{"BRPOP p1 p2 p3 9"}, "MULTI;RPUSH p1 x;RPUSH p2 y;RPUSH p3 z;EXEC", `["p1" "x"]`, "+OK;+QUEUED;+QUEUED;+QUEUED;[1 1 1]"},
+	{[]string{"BZMPOP 9 2 q1 q2 MIN"}, "MULTI;ZADD q1 1 x;ZADD q2 1 y;EXEC", `["q1" [["x" "1"]]]`, "+OK;+QUEUED;+QUEUED;[1 1]"},
+	{
+		[]string{"BLPOP r1 9", "BLPOP r1 r2 9", "BLPOP r1 r2 9"},
+		"MULTI;RPUSH r1 x y;RPUSH r2 z;EXEC", `["r1" "x"];["r1" "y"];["r2" "z"]`, "+OK;+QUEUED;+QUEUED;[2 1]",
+	},
 	{[]string{"BLPOP o 9"}, "RPUSH o x;FLUSHDB", `["o" "x"]`, "1;+OK"},
 }
 

@@ -83,7 +83,7 @@ func popFirst(kind structure.Kind, parse func(*argReader, *multiPop)) commandAct
 
 func (p *multiPop) demand() structop.Demand { return structop.Demand{Kind: p.kind, FromEnd: p.fromEnd} }
 
-func (p *multiPop) try(cs *connState, blocked bool, turn []byte) (done bool, err error) {
+func (p *multiPop) try(cs *connState, blocked bool, turn *waitTurn) (done bool, err error) {
 	// A worker with a backlog saves the read.
 	if cs.popBacklog && !blocked {
 		if done, err = p.popFrom(cs, p.keys[0]); done || err != nil {
@@ -91,14 +91,18 @@ func (p *multiPop) try(cs *connState, blocked bool, turn []byte) (done bool, err
 		}
 	}
 	keys := p.keys
-	if turn != nil {
-		keys = [][]byte{turn}
+	if turn != nil { // the keys before it have priority, and their own wake-ups may come later
+		keys = keys[:1+slices.IndexFunc(keys, func(key []byte) bool { return bytes.Equal(key, turn.key) })]
 	}
 	found, err := cs.summaries(keys...)
 	for i := 0; i < len(found) && !done && err == nil; i++ {
-		if wrong := found[i].check(p.kind); wrong != nil && !blocked {
+		switch wrong := found[i].check(p.kind); {
+		case wrong != nil && !blocked:
 			err = wrong
-		} else if wrong == nil && found[i].exists {
+		case wrong != nil || !found[i].exists:
+		case turn != nil && i < len(keys)-1:
+			done, err = turn.waiter.TryAt(keys[i], func() (bool, error) { return p.popFrom(cs, keys[i]) })
+		default:
 			done, err = p.popFrom(cs, keys[i])
 		}
 	}
@@ -211,7 +215,7 @@ func (m *listMove) demand() structop.Demand {
 	return structop.Demand{Kind: structure.List, FromEnd: m.fromEnd}
 }
 
-func (m *listMove) try(cs *connState, blocked bool, _ []byte) (done bool, err error) {
+func (m *listMove) try(cs *connState, blocked bool, _ *waitTurn) (done bool, err error) {
 	found, err := cs.summaries(m.c.Args[1])
 	if err != nil || !found[0].exists || blocked && found[0].check(structure.List) != nil {
 		return false, err

@@ -98,10 +98,10 @@ func (x *streamRead) demand() structop.Demand {
 	return structop.Demand{Kind: structure.Stream, Grouped: x.grouped, Group: string(x.group)}
 }
 
-func (x *streamRead) try(cs *connState, blocked bool, turn []byte) (done bool, err error) {
+func (x *streamRead) try(cs *connState, blocked bool, turn *waitTurn) (done bool, err error) {
 	ready, err := x.look(cs, blocked)
 	if x.grouped && turn != nil {
-		ready = slices.DeleteFunc(ready, func(i int) bool { return !bytes.Equal(x.keys[i], turn) })
+		ready = slices.DeleteFunc(ready, func(i int) bool { return !bytes.Equal(x.keys[i], turn.key) })
 	}
 	if err != nil || len(ready) == 0 {
 		return false, err

@@ -164,6 +164,56 @@ func (x *Waiter) Wait(ctx context.Context, try func(key []byte) (done bool, err 
 	return context.Cause(ctx)
 }
 
+// TryAt lets a try that runs in its turn at one key take from another of the waiter's keys, without overtaking the older
+// waiters there. It calls try at once if there are none, and otherwise in the waiter's turn of a new round. It returns
+// false without a try if the older waiters leave nothing, or take longer than MaxTurnTime.
+func (x *Waiter) TryAt(key []byte, try func() (done bool, err error)) (done bool, err error) {
+	r := x.roundBehindOthers(string(key))
+	if r == nil {
+		return try()
+	}
+	timer := time.NewTimer(MaxTurnTime)
+	defer timer.Stop()
+	for {
+		if t, ok := x.turnAt(string(key)); ok {
+			done, err = try()
+			t.empty <- !done && err == nil
+			return done, err
+		}
+		select {
+		case <-x.wake: // Wait looks for other turns before it blocks again
+		case <-r.ended:
+			return false, nil
+		case <-timer.C:
+			return false, nil
+		}
+	}
+}
+
+// roundBehindOthers requests a round at a key, or returns nil if the waiter is the oldest there.
+func (x *Waiter) roundBehindOthers(key string) *Round {
+	x.all.mu.Lock()
+	defer x.all.mu.Unlock()
+	for _, q := range x.queues {
+		if q.key == key && q.waiters[0] != x {
+			return x.all.requestLocked(q)
+		}
+	}
+	return nil
+}
+
+func (x *Waiter) turnAt(key string) (t turn, ok bool) {
+	x.all.mu.Lock()
+	defer x.all.mu.Unlock()
+	at := slices.IndexFunc(x.turns, func(t turn) bool { return t.key == key })
+	if at < 0 {
+		return t, false
+	}
+	t = x.turns[at]
+	x.turns = slices.Delete(x.turns, at, at+1)
+	return t, true
+}
+
 func (x *Waiter) nextTurn() (t turn, ok bool) {
 	x.all.mu.Lock()
 	defer x.all.mu.Unlock()
