@@ -10,7 +10,7 @@ import (
 )
 
 // The SENTINEL commands that clients use to find their server. Every member answers as a sentinel. All name the same
-// member as the master, and the others as its replicas: see masterFinder. That is only advice, since every member serves
+// member as the master: see masterFinder. That is only advice, since every member serves
 // every key, so a client with an old answer loses nothing.
 
 const (
@@ -29,7 +29,7 @@ func sentinelCommands() commandSet {
 			{"sentinel|master", 3, flags, noKeys, ServerGroup, "2.8.4", "Describes the member to use, for any name.", nil},
 			{"sentinel|masters", 2, flags, noKeys, ServerGroup, "2.8.4", "Describes the member to use, under each configured name.", nil},
 			{"sentinel|myid", 2, flags, noKeys, ServerGroup, "6.2.0", "Returns the identity of the member.", nil},
-			{"sentinel|replicas", 3, flags, noKeys, ServerGroup, "5.0.0", "Describes the members other than the one to use.", nil},
+			{"sentinel|replicas", 3, flags, noKeys, ServerGroup, "5.0.0", "Returns no replicas, since every member is a master.", nil},
 			{"sentinel|sentinels", 3, flags, noKeys, ServerGroup, "2.8.4", "Describes the members other than this one.", nil},
 			{"sentinel|slaves", 3, flags, noKeys, ServerGroup, "2.8.0", "Is the older name of SENTINEL REPLICAS.", nil},
 		}}},
@@ -90,23 +90,14 @@ func sentinelMasters(cs *connState, _ Command) {
 func (cs *connState) writeMaster(name string, v *masterView) {
 	cs.writeInstance(name, "master", v.master,
 		"role-reported", "master",
-		"num-slaves", strconv.Itoa(len(v.without(v.master.name))),
+		"num-slaves", "0",
 		"num-other-sentinels", strconv.Itoa(len(v.without(cs.commands.selfName()))),
 		"quorum", strconv.Itoa(v.quorum))
 }
 
-func sentinelReplicas(cs *connState, _ string, v *masterView) {
-	replicas := v.without(v.master.name)
-	cs.out.Array(len(replicas))
-	for _, m := range replicas {
-		link := "ok"
-		if m.dead {
-			link = "err"
-		}
-		cs.writeInstance(net.JoinHostPort(cs.hostOf(m), strconv.Itoa(m.port)), "slave", m,
-			"master-link-status", link, "master-host", cs.hostOf(v.master), "master-port", strconv.Itoa(v.master.port))
-	}
-}
+// sentinelReplicas names none, because every member answers ROLE as a master. Clients that check the role of a replica
+// would fail, while without replicas they read from the master.
+func sentinelReplicas(cs *connState, _ string, _ *masterView) { cs.out.Array(0) }
 
 // sentinelPeers answers without a master too, because it tells the client whom else to ask.
 func sentinelPeers(cs *connState, _ Command) {

@@ -66,11 +66,11 @@ func TestSentinelsAgreeAndFailOver(t *testing.T) {
 					t.Fatalf("member %d names %d, and member 0 names %d", i, got, old)
 				}
 				p.expect("SENTINEL MASTERS", fmt.Sprintf(`\[\["name" "mymaster" "ip" "m%d" .*"flags" "master" .*"num-other-sentinels" "%d" "quorum" "2"\]\]`, old+1, shape.members-1))
-				for line, without := range map[string]int{"SENTINEL SENTINELS x": i, "SENTINEL REPLICAS x": old} {
-					if got := p.ask(line); strings.Count(got, `"ip"`) != shape.members-1 || strings.Contains(got, `"ip" "`+c.Name(without)) {
-						t.Errorf("%s at member %d: %s", line, i, got)
-					}
+				if got := p.ask("SENTINEL SENTINELS x"); strings.Count(got, `"ip"`) != shape.members-1 || strings.Contains(got, `"ip" "`+c.Name(i)) {
+					t.Errorf("the sentinels at member %d: %s", i, got)
 				}
+				// A client fails if a member that was named as a replica has the role of a master.
+				p.expect("ROLE;SENTINEL REPLICAS x;SENTINEL SLAVES x;SENTINEL MASTER x", `\["master" .*;\[\];\[\];.*"num-slaves" "0".*`)
 				listeners[i].ask("SUBSCRIBE +switch-master")
 			}
 
@@ -89,7 +89,7 @@ func TestSentinelsAgreeAndFailOver(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			ports[old].expect("SENTINEL GET-MASTER-ADDR-BY-NAME x;SENTINEL MASTERS", `-UNAVAILABLE [^;]*;.*"s_down,master,disconnected".*`)
 			other := ports[(old+1)%shape.members]
-			other.expect("SENTINEL REPLICAS x", `.*"ip" "`+c.Name(old)+`"[^]]*"s_down,slave,disconnected".*`)
+			other.expect("SENTINEL SENTINELS x", `.*"ip" "`+c.Name(old)+`"[^]]*"s_down,sentinel,disconnected".*`)
 			if next := masterOf(other); next < 0 || next == old {
 				t.Errorf("the master is %d, and was %d", next, old)
 			}
@@ -125,6 +125,10 @@ func TestNamesOfTheMaster(t *testing.T) {
 	}
 }
 
+// lettuceChannels are those that Lettuce 7.9 subscribes to at a sentinel.
+const lettuceChannels = "+elected-leader +reset-master +switch-master +slave +sdown -sdown fix-slave-config +convert-to-slave +role-change " +
+	"+sentinel -odown failover-end failover-end-for-timeout"
+
 // Any user finds the master and hears of changes, and nobody does without a login. Only an operator can announce one.
 func TestSweepOfSentinelChannels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -142,6 +146,10 @@ func TestSweepOfSentinelChannels(t *testing.T) {
 			} {
 				reply := p.ask(line)
 				tally(&role, line+": "+reply, want, !strings.HasPrefix(reply, "-"))
+			}
+			for channel := range strings.FieldsSeq(lettuceChannels) {
+				reply := p.ask("SUBSCRIBE " + channel + ";UNSUBSCRIBE")
+				tally(&role, channel+": "+reply, loggedIn, !strings.HasPrefix(reply, "-"))
 			}
 		}
 	})

@@ -20,10 +20,8 @@ const (
 	MaxQueueBytes = 8 << 20
 
 	// SwitchMasterChannel tells the Sentinel clients of Redis to move to another address. Every user may subscribe to
-	// it, and to reconfiguredChannel, which go-redis names in the same command. Only operators may publish to it, since
-	// clients take their passwords to that address.
+	// it. Only operators may publish to it, since clients take their passwords to that address.
 	SwitchMasterChannel = "+switch-master"
-	reconfiguredChannel = "+replica-reconf-done"
 
 	// messageOverhead is what a queued message counts beside its bytes, so that empty ones are bounded too.
 	messageOverhead = 64
@@ -73,10 +71,21 @@ func (t Topic) Need() access.Need {
 	if t.Kind == Pattern {
 		return access.Need{Right: access.Subscribe, Name: glob.Prefix(t.Name) + "*"}
 	}
-	if t.Kind == Channel && (t.Name == SwitchMasterChannel || t.Name == reconfiguredChannel) {
+	if t.Kind == Channel && isSentinelChannel(t.Name) {
 		return access.Need{Right: access.LoggedIn}
 	}
 	return access.Need{Right: access.Subscribe, Name: t.Name}
+}
+
+// isSentinelChannel reports whether go-redis or Lettuce subscribe to a channel in one command with SwitchMasterChannel,
+// which a refusal would fail as a whole. The grid publishes nothing to the others.
+func isSentinelChannel(name string) bool {
+	switch name {
+	case SwitchMasterChannel, "+replica-reconf-done", "+elected-leader", "+reset-master", "+slave", "+sentinel", "+sdown", "-sdown", "-odown",
+		"+convert-to-slave", "+role-change", "fix-slave-config", "failover-end", "failover-end-for-timeout":
+		return true
+	}
+	return false
 }
 
 func (t Topic) validate() error {
