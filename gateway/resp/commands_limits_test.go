@@ -86,6 +86,7 @@ func TestMemberNearItsMemoryLimit(t *testing.T) {
 				p.expect("LPOP {q}l;LTRIM {q}l 0 2;LMOVE {q}l {q}m LEFT LEFT", `"a";\+OK;"b"`)
 				p.expect("XREADGROUP GROUP g c COUNT 1 STREAMS s >;XACK s g 1-1;XTRIM s MAXLEN 2;XADD s MAXLEN 2 4-1 f v", `.*"1-1".*;1;1;"4-1"`)
 				p.expect(`EVAL "redis.call('hdel', 'h', 'g') return redis.call('del', 'below')" 0`, "1")
+				p.expect(takeJob+"{q}m {q}lock long-enough-to-grow-the-data", `"b"`)
 				claim, err := g.Claim(t.Context(), grid.DefaultSpace, "job", grid.ClaimOptions{})
 				accesstest.Must(t, err)
 				accesstest.Must(t, claim.Ack(t.Context()))

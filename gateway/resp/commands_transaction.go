@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -58,7 +59,8 @@ func (cs *connState) queue(c Command, spec *Spec, barred bool) {
 		cs.session.Queue.Failed = true
 		cs.error("ERR '" + spec.Name + "' in this form takes several steps and cannot be part of MULTI")
 	case !cs.session.Queue.Add(c):
-		cs.error("ERR the transaction is too large")
+		cs.error(fmt.Sprintf("ERR the transaction is too large: MULTI takes at most %d commands, of %d bytes together (EXEC will run none of them; "+
+			"split it, or use commands with several keys)", cs.session.Queue.maxCommands, cs.session.Queue.maxBytes))
 	default:
 		cs.out.Status("QUEUED")
 	}

@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,9 @@ const (
 	evictFrom = 95
 	evictTo   = 94
 	evictHold = 98
+	// drainUntil is the percentage up to which transactions that take work from a queue pass a limit that refuses other
+	// writes. Otherwise workers that write a lock for each job could not empty a full queue.
+	drainUntil = 110
 	// evictTime is the timeout of one pass, so that a group without a quorum does not stop the eviction in others for long.
 	evictTime = time.Second
 	// evictAgain is the pause of a waiting write after a pass that has freed nothing.
@@ -47,6 +51,8 @@ type Evictor struct {
 	passed wake.Notifier // signals the end of a pass over all pools
 	uses   useSender
 
+	wasHigh atomic.Bool // see memoryWasHigh
+
 	counting sync.Mutex // guards evicted and evictedTotal
 	evicted  map[space.ID]uint64
 	// evictedTotal includes the spaces that were dropped.
@@ -65,12 +71,18 @@ func (e *Evictor) Admit(ctx context.Context, h *group.Group, home space.Partitio
 		if growth.Of(c.Ops) < growth.Adds || !grows(h, home, c, id) {
 			continue
 		}
-		if err := e.awaitRoom(ctx, id, until); err != nil {
+		if err := e.awaitRoom(ctx, id, until); err != nil && (!drains(h, home, c) || !e.hasRoomToDrain(id)) {
 			return err
 		}
 	}
 	e.NoteOps(h.ID, c.Ops)
 	return nil
+}
+
+// hasRoomToDrain reports whether a space is within drainUntil.
+func (e *Evictor) hasRoomToDrain(id space.ID) bool {
+	pool := e.spaces().poolOf[id]
+	return pool != nil && e.count(pool).estimate <= pool.percent(drainUntil)
 }
 
 // Crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
@@ -107,12 +119,13 @@ func (e *Evictor) spend(pool *memoryPool, bytes int64) bool {
 	if pool.credit.Add(-bytes) >= 0 {
 		return true
 	}
-	used := e.measure(pool).estimate
-	pool.credit.Store(min(pool.limit/creditDivisor, pool.percent(evictHold)-used))
-	if used > pool.percent(evictFrom) && pool.policy.Deletes() {
+	use := e.measure(pool)
+	room := pool.holdAt(use) - use.estimate
+	pool.credit.Store(min(min(pool.limit, cmp.Or(e.n.cfg.MaxMemory, pool.limit))/creditDivisor, room))
+	if use.estimate > use.percent(evictFrom) && pool.policy.Deletes() {
 		wake.Signal(e.due)
 	}
-	return used <= pool.percent(evictHold)
+	return room >= 0
 }
 
 func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
@@ -124,15 +137,19 @@ func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) e
 		if pool == nil {
 			return nil
 		}
-		used := e.measure(pool).estimate
+		use := e.measure(pool)
+		used := use.estimate
 		switch {
-		case used <= pool.percent(evictHold):
+		case used <= pool.holdAt(use):
 			return nil
 		case !pool.policy.Deletes():
 			return rpc.NoRoom(pool.full()+", and has the policy "+pool.policy.String(), "delete entries, raise the limit, or choose a policy that evicts")
 		case pool == tried && pool.exhausted.Load():
 			return rpc.NoRoom(pool.full()+", and has no entry that the policy "+pool.policy.String()+" may evict", "delete entries, raise the limit, or choose another policy")
 		case ctx.Err() != nil, pool == tried && used >= before && !backoff.Pause(ctx, evictAgain):
+			if used <= pool.percent(evictHold) { // only the member's own mark refuses below the pool's limit
+				return nil
+			}
 			return &space.Error{Code: space.CodeFull, Detail: pool.full() + ", and eviction is behind", Hint: "nothing was changed; try again, or raise the limit"}
 		}
 		passed := e.passed.Changed()
@@ -163,7 +180,7 @@ func (e *Evictor) run() {
 		}
 		for _, pool := range e.spaces().pools {
 			use := e.measure(pool)
-			if !pool.policy.Deletes() || use.estimate <= pool.percent(evictFrom) {
+			if !pool.policy.Deletes() || use.estimate <= use.percent(evictFrom) {
 				pool.exhausted.Store(false)
 				pool.leftToOthers = time.Time{}
 				continue
@@ -182,7 +199,7 @@ func (e *Evictor) run() {
 func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
 	ctx, cancel := context.WithTimeout(e.n.Ctx, evictTime)
 	defer cancel()
-	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
+	excess := int64(float64(use.local) * (1 - float64(use.percent(evictTo))/float64(use.estimate)))
 	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)
 	ownOnly := !pool.leftToOthers.IsZero() && time.Since(pool.leftToOthers) > evictPatience
 	complete := !ownOnly
@@ -196,7 +213,7 @@ func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample)
 	pool.exhausted.Store(complete && len(samples) == 0)
 	proposed = e.propose(ctx, eviction.Choose(pool.policy, samples, plan))
 	switch {
-	case proposed || ownOnly || use.estimate <= pool.percent(evictHold):
+	case proposed || ownOnly || use.estimate <= use.percent(evictHold):
 		pool.leftToOthers = time.Time{}
 	case pool.leftToOthers.IsZero() && len(samples) > 0:
 		pool.leftToOthers = time.Now()

@@ -17,7 +17,7 @@ func (n *Manager) Admit(h *group.Group, home space.PartitionID, c *space.Command
 	switch {
 	case p.level() < budget.Full, growth.Of(c.Ops) < growth.Adds:
 		return nil
-	case p.level() == budget.Full && (growth.Acknowledges(c) || !grows(h, home, c, 0)):
+	case p.level() == budget.Full && (drains(h, home, c) || !grows(h, home, c, 0)):
 		return nil
 	}
 	n.cfg.Monitor.Limits.Refused.Add(1)
@@ -82,4 +82,21 @@ func grows(h *group.Group, home space.PartitionID, c *space.Command, id space.ID
 		}
 	}
 	return estimate.Grows()
+}
+
+// drains reports whether a command takes work from a queue together with its other operations, as a worker does that
+// pops a job and writes a lock, or that ends a claim and commits its result.
+func drains(h *group.Group, home space.PartitionID, c *space.Command) bool {
+	if c.Independent {
+		return false
+	}
+	for partition, part := range group.PartsOf(home, c) {
+		p := h.FSM.Partition(partition)
+		for i := 0; p != nil && i < len(part.Ops); i++ {
+			if growth.Drains(p.Partition, &part.Ops[i]) {
+				return true
+			}
+		}
+	}
+	return false
 }

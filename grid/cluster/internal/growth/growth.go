@@ -76,8 +76,27 @@ func requestAdds(encoded []byte) bool {
 	return true
 }
 
-// Acknowledges reports whether a command ends a claim together with its other operations, as a job does that commits
-// its result.
-func Acknowledges(c *space.Command) bool {
-	return !c.Independent && slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Code == space.OpAck })
+// Drains reports whether an operation on a partition takes work from a queue: it ends a claim, or pops an element.
+func Drains(p *space.Partition, o *space.Op) bool {
+	if o.Code == space.OpTake { // a transaction commits the pop of the last element as this
+		e, code := p.Get(o.Space, o.Key)
+		return code == space.OK && e.Kind.IsStructure()
+	}
+	return o.Code == space.OpAck || o.Code == space.OpStructure && requestDrains(o.Value)
+}
+
+// requestDrains reports whether an encoded request pops, removes or acknowledges elements. Trims do not count, since
+// producers send those.
+func requestDrains(encoded []byte) bool {
+	if structure.Consumes(encoded) {
+		return true
+	}
+	request, _ := structure.Decode(encoded) // nil if it is malformed
+	switch r := request.(type) {
+	case *structure.Remove, *structure.RemoveValue:
+		return true
+	case *structure.Sequence:
+		return slices.ContainsFunc(r.Requests, requestDrains)
+	}
+	return false
 }
