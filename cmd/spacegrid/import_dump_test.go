@@ -76,13 +76,12 @@ func TestDumpWithKeysThatAreLeftOut(t *testing.T) {
 		from.Do("SET", "expired", 1, "PX", 1)
 		from.Do("MSET", "good", 1, "large", most+"x", "", 1, strings.Repeat("k", 1025), 1)
 		from.Do("RPUSH", "late", most, most, most, most+"x")
-		from.Do("HSET", "unnamed", "", 1)
 		from.Do("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() return 1 end)")
 		named := []string{
 			`left out: key "large" of database 0: it has a value of 1048577 bytes`, `key "late" of database 0: it has a value`,
 			`key "" of database 0: a key has 1 to 1024 bytes, not 0`, `key "k{80}"… of database 0: .* not 1025`,
-			`key "unnamed" of database 0: it has a field whose name has 0 bytes`, `key "far" of database 16: there are only`,
-			`function library "#!lua name=shop"`, `1 keys had already expired`, `[67] keys and 1 function libraries`,
+			`key "far" of database 16: there are only`,
+			`function library "#!lua name=shop"`, `1 keys had already expired`, `[56] keys and 1 function libraries`,
 		}
 		if program == redistest.Valkey {
 			from.Do("HSETEX", "session", "EX", 10_000, "FIELDS", 1, "token", 1)

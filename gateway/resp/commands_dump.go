@@ -26,7 +26,11 @@ const (
 	maxExpandedBytes = 4 * maxRestoredBytes
 	// maxDumpBytes bounds a payload, which is built in memory.
 	maxDumpBytes = txnReplyBytes - 1<<20
-	maxFrequency = 255
+	// unmeasuredDumpBytes is how much of a payload is built before it is known to fit maxDumpBytes.
+	unmeasuredDumpBytes = 4 << 20
+	// firstDumpElements is the number that is read before their size is known.
+	firstDumpElements = 16
+	maxFrequency      = 255
 )
 
 const (
@@ -79,23 +83,51 @@ func dumpKey(cs *connState, c Command) {
 	}
 }
 
-// payloadOf encodes an entry. It reads the elements of a structure, which must be on an overlay.
+// payloadOf encodes an entry. It reads the elements of a structure, which must be on an overlay. A large one is read
+// twice, first only to measure it, so that a refusal does not take the memory of a whole payload.
 func (cs *connState) payloadOf(key []byte, e *space.Entry) ([]byte, error) {
+	w, whole, err := cs.encodePayload(key, e, unmeasuredDumpBytes)
+	if err == nil && !whole {
+		w, _, err = cs.encodePayload(key, e, maxDumpBytes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return w.Finish()
+}
+
+// encodePayload adds an entry to a new writer. If that exceeds keep bytes, it only measures the rest, and whole is false.
+func (cs *connState) encodePayload(key []byte, e *space.Entry, keep int) (w *rdb.PayloadWriter, whole bool, err error) {
 	kind, root, elements, _ := redisdata.Describe(e)
-	w := rdb.NewPayloadWriter(kind, root)
+	w, whole = rdb.NewPayloadWriter(kind, root), true
 	w.Add(elements...)
-	for read := 0; read < root.Elements; read += copyElements {
-		page, err := cs.request(key, &structure.Dump{Kind: kind, Offset: read, Limit: copyElements})
+	for read, limit := 0, firstDumpElements; read < root.Elements; {
+		page, err := cs.request(key, &structure.Dump{Kind: kind, Offset: read, Limit: limit})
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, x := range page.Elements {
 			if w.Add(x); w.Len() > maxDumpBytes {
-				return nil, errDumpSize
+				return nil, false, errDumpSize
 			}
 		}
+		if w.Len() > keep {
+			w.Discard()
+			whole = false
+		}
+		read, limit = read+limit, nextDumpLimit(page.Elements)
 	}
-	return w.Finish()
+	return w, whole, nil
+}
+
+// nextDumpLimit returns how many elements like those of a page fill about one more, since a read is limited only by
+// their number.
+func nextDumpLimit(page []structure.Element) int {
+	largest := 1
+	for _, x := range page {
+		largest = max(largest, len(x.ID)+len(x.Value))
+	}
+	return min(max(structure.PageBytes/largest, 1), copyElements)
 }
 
 // restoration is a parsed RESTORE.

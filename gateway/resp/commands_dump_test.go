@@ -2,11 +2,15 @@ package resp
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
@@ -127,7 +131,6 @@ func TestRestoreIsAllOrNothing(t *testing.T) {
 	const notWhole, tooLarge = "-ERR the key cannot be restored whole: ", "-ERR RESTORE writes at most"
 	refused := [][2]string{
 		{string(items(1, space.MaxValueBytes+1)), notWhole + "it has a value of 1048577 bytes"},
-		{string(fields("a", "")), notWhole + "it has a field whose name has 0 bytes"},
 		{string(fields("a", "a")), "-" + textBadFormat},
 	}
 	eachLayout(t, func(_ *testing.T, ports []func() *portClient, _ *grid.Grid) {
@@ -149,6 +152,27 @@ func TestRestoreIsAllOrNothing(t *testing.T) {
 	})
 }
 
+// A hash with an empty or a long name moves from Redis to a member, from there to another key, and back to Redis.
+func TestDumpsOfUnusualFieldNames(t *testing.T) {
+	_, member := startCommands(t, CommandsConfig{})
+	theirs, ours := redis.NewClient(&redis.Options{Addr: startRedis(t)}), redis.NewClient(&redis.Options{Addr: member})
+	defer theirs.Close()
+	defer ours.Close()
+	ctx := t.Context()
+	for _, name := range []string{"", strings.Repeat("n", space.MaxKeyBytes+1)} {
+		want, from := map[string]string{name: "1", "a": "2"}, theirs
+		accesstest.Must(t, theirs.HSet(ctx, "h", want).Err())
+		for _, to := range []*redis.Client{ours, ours, theirs} {
+			accesstest.Must(t, to.RestoreReplace(ctx, "h", 0, from.Dump(ctx, "h").Val()).Err())
+			if got := to.HGetAll(ctx, "h").Val(); !maps.Equal(got, want) || to.HGet(ctx, "h", name).Val() != "1" {
+				t.Errorf("the hash is %.20q, want %.20q", got, want)
+			}
+			from = to
+		}
+		accesstest.Must(t, theirs.Del(ctx, "h").Err())
+	}
+}
+
 // DUMP refuses a structure whose payload would exceed its limit, and names the way to export it.
 func TestDumpLimit(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) { // in virtual time, a slow machine meets no timeout
@@ -160,6 +184,11 @@ func TestDumpLimit(t *testing.T) {
 		}
 		if reply, _ := p.call("DUMP", "k"); !strings.Contains(reply, "spacegrid export") {
 			t.Errorf("got %.200q", reply)
+		}
+		p.expect("LTRIM k 0 4", `\+OK`) // more than is built without measuring it
+		want := payloadWith(t, structure.List, 5, func(int) structure.Element { return structure.Element{Value: []byte(item)} })
+		if reply, _ := p.call("DUMP", "k"); !strings.Contains(reply, strconv.Quote(string(want))) {
+			t.Errorf("got %d bytes, %.200q", len(reply), reply)
 		}
 	})
 }

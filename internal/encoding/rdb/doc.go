@@ -18,5 +18,6 @@
 //   - A value that is well formed but has no equivalent here fails with an [UnsupportedError], and reading can go on.
 //     Every other error is final.
 //
-// The access time and frequency of keys, and the time of a consumer's last successful read, are skipped.
+// The access time and frequency of keys, the time of a consumer's last successful read, and the IDs by which a stream
+// detects a producer's repetitions, are skipped.
 package rdb

@@ -18,7 +18,8 @@ const MaxPackedBytes = 128 << 20
 const (
 	writtenVersion  = 10
 	firstChecksum   = 5
-	newestRedis     = 12
+	firstMetadata   = 13
+	newestRedis     = 14
 	valkeyVersion   = 80
 	headerBytes     = 9
 	checksumBytes   = 8
@@ -27,7 +28,9 @@ const (
 
 // The codes of records that are not keys.
 const (
-	codeSlotImport    = 243
+	codeFlashUse      = 107 // of Redis Enterprise
+	codeSlotImport    = 243 // of Valkey
+	codeKeyMetadata   = 243 // of Redis
 	codeSlotInfo      = 244
 	codeLibrary       = 245
 	codeModuleData    = 247
@@ -68,6 +71,9 @@ const (
 	typeValkeyExpiring  valueType = 22 // a hash with expiries of fields, as are the next two
 	typeHashExpiring    valueType = 24
 	typeListpackExpires valueType = 25
+	typeStream4         valueType = 26 // with the IDs that idempotent producers have sent
+	typeStream5         valueType = 27 // also with pending entries that have no consumer
+	typeArray           valueType = 28
 )
 
 // The first byte of a length. Below lengthLong, its upper two bits say whether a second byte follows.
@@ -108,7 +114,7 @@ func IsUnsupported(err error) bool {
 	return is
 }
 
-// kindOf returns the kind that values of a type have. A module's value counts as a string.
+// kindOf returns the kind that values of a type have. A module's value and an array count as strings.
 func kindOf(t valueType, valkey bool) (kind structure.Kind, known bool) {
 	switch t {
 	case typeString, typeModule:
@@ -127,6 +133,10 @@ func kindOf(t valueType, valkey bool) (kind structure.Kind, known bool) {
 		return structure.Map, !valkey
 	case typeStream1, typeStream2, typeStream3:
 		return structure.Stream, true
+	case typeStream4, typeStream5:
+		return structure.Stream, !valkey
+	case typeArray:
+		return String, !valkey
 	}
 	return String, false
 }

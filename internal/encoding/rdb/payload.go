@@ -40,7 +40,10 @@ func checksumOf(b []byte) uint64 {
 }
 
 // PayloadWriter makes one payload.
-type PayloadWriter struct{ e encoder }
+type PayloadWriter struct {
+	e         encoder
+	discarded int
+}
 
 // NewPayloadWriter begins the payload of a value. root is that of a structure, or has the number of a hash's fields in Len.
 func NewPayloadWriter(kind structure.Kind, root structure.Root) *PayloadWriter {
@@ -58,7 +61,10 @@ func (w *PayloadWriter) Add(elements ...structure.Element) {
 }
 
 // Len returns the bytes so far, including those of elements that are held back.
-func (w *PayloadWriter) Len() int { return len(w.e.b) + w.e.stream.held }
+func (w *PayloadWriter) Len() int { return w.discarded + len(w.e.b) + w.e.stream.held }
+
+// Discard forgets the bytes so far, which Len goes on counting. The writer then only measures, and must not be finished.
+func (w *PayloadWriter) Discard() { w.discarded, w.e.b = w.discarded+len(w.e.b), w.e.b[:0] }
 
 // Finish returns the payload. It fails with structure.ErrDamaged if the elements were not those of the root.
 func (w *PayloadWriter) Finish() ([]byte, error) {

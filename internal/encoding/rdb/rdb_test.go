@@ -211,6 +211,9 @@ func TestUnsupportedValues(t *testing.T) {
 		{"REDIS0012", "\x18\x01k" + expiry + "\x01\x00\x01f\x01v", ""},
 		{"REDIS0012", "\x19\x01k" + expiry + packed(1<<41), `k: its field "f" has an expiry of its own`},
 		{"REDIS0012", "\x19\x01k" + expiry + packed(0), ""},
+		{"REDIS0013", "\xf3\x01kmet\x02\x05\x05\x02hi\x00\x01\x01k\x01\x01a", "k: it has metadata of a module"},
+		{"REDIS0011", "\x6b\x40\x64", ""},
+		{"REDIS0010", "\x0f\x01k\x00\x02\x01\x01\x00", "k: it is a stream whose length or last ID does not agree with its entries; copy those to a new key"},
 		{"VALKEY080", "\x16\x01k\x01\x01f\x01v" + expiry, `k: its field "f" has an expiry of its own`},
 		{"VALKEY080", "\xf4\x01\x02\x03\xf3\x03job\x01\x00\x05", ""},
 	} {
@@ -260,7 +263,7 @@ func TestDamagedDumps(t *testing.T) {
 		string(file) + strings.Repeat("0f", 20):        nil,
 		string(file) + "*1\r\n$5\r\nMULTI\r\n":         ErrDamaged,
 		strings.Replace(string(file), "red", "rod", 1): ErrChecksum,
-		"REDIS0013" + string(file[headerBytes:]):       ErrVersion,
+		"REDIS0015" + string(file[headerBytes:]):       ErrVersion,
 		"VALKEY081" + string(file[headerBytes:]):       ErrVersion,
 		"id,name\n1,Gull\n":                            ErrNotDump,
 	} {
@@ -280,7 +283,7 @@ var falseLengths = []string{
 	"\x0b\x0a\x02\x00\x00\x00\xff\xff\xff\xff\x01\x00", "\x0b\x02\x02\x00",
 	"\x14\x09\x09\x00\x00\x00\xfe\xff\x01\x01\xff", "\x14\x09\x09\x00\x00\x00\x00\x00\x01\x01\xff", "\x10\x09\x09\x00\x00\x00\x01\x00\x01\x01\xff",
 	"\x14\x0c\x0c\x00\x00\x00\x01\x00\xf0\xff\xff\xff\x7f\xff", "\x0a\x0d\x0d\x00\x00\x00\x0a\x00\x00\x00\x01\x00\x00\x3f\xff",
-	"\x13" + hugeLength, "\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00" + hugeLength, "\x13\x00\x05\x00\x00\x00\x00\x00\x00\x00\x00",
+	"\x13" + hugeLength, "\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00" + hugeLength,
 	"\x13\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\x01g\x00\x00\x00" + hugeLength, "\x00\x01ab",
 }
 
@@ -362,4 +365,29 @@ func FuzzReader(f *testing.F) {
 			must(t, err)
 		}
 	})
+}
+
+// The file is what Redis 8.8 has saved after the commands below, and after those that made an array and released a pending
+// entry. All other keys arrive as Redis 7 would have them.
+func TestDumpOfRedis8(t *testing.T) {
+	var out bytes.Buffer
+	leftOut, err := rewrite(bytes.NewReader(readFile(t, filepath.Join("testdata", "redis-8.8.rdb"))), &out)
+	slices.Sort(leftOut)
+	if must(t, err); len(leftOut) != 2 || !strings.HasPrefix(leftOut[0], "array: it is an array") || !strings.Contains(leftOut[1], "1-1, which XNACK") {
+		t.Errorf("left out: %q", leftOut)
+	}
+	path := filepath.Join(t.TempDir(), "copy.rdb")
+	must(t, os.WriteFile(path, out.Bytes(), 0o600))
+	want, got := redistest.Start(t, redistest.Redis, ""), redistest.Start(t, redistest.Redis, path)
+	want.Do("SET", "string", "v")
+	want.Do("RPUSH", "list", "a", 1)
+	want.Do("SADD", "set", "a", "b")
+	want.Do("ZADD", "sorted", 1.5, "a")
+	want.Do("HSET", "hash", "f", "v")
+	want.Do("XADD", "produced", "4102444800000-1", "f", "v")
+	want.Do("XADD", "produced", "4102444800000-2", "f", "w") // with IDMP and a generated ID
+	redistest.CompareKeys(want.Conn, got.Conn, "string", "list", "set", "sorted", "hash", "produced")
+	if pending := fmt.Sprint(got.Do("XPENDING", "read", "g")); pending != "[2 1-1 2-1 [[c 2]]]" {
+		t.Errorf("the pending entries are %s", pending)
+	}
 }

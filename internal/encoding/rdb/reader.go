@@ -16,6 +16,9 @@ import (
 // endMarkBytes is the length of the hexadecimal mark that follows a dump which redis-cli has written to a pipe.
 const endMarkBytes = 40
 
+// metadataClassBytes is the length of the name and version of a class of a key's metadata.
+const metadataClassBytes = 4
+
 // RecordType says what a record is.
 type RecordType uint8
 
@@ -115,7 +118,7 @@ func (r *Reader) skipHint(code uint8) bool {
 		d.skipText()
 	case code == codeFrequency:
 		d.skip(1)
-	case code == codeIdle:
+	case code == codeIdle, code == codeFlashUse:
 		d.length()
 	case code == codeSizes:
 		_, _ = d.length(), d.length()
@@ -132,14 +135,22 @@ func (r *Reader) skipHint(code uint8) bool {
 	return true
 }
 
-// open returns the value that follows.
+// open returns the value that follows. t is its type, or the code of the modules' metadata before that.
 func (d *decoder) open(t valueType, version int) Value {
+	annotated := t == codeKeyMetadata && version >= firstMetadata && version <= newestRedis
+	if annotated {
+		for range d.times {
+			d.skip(metadataClassBytes)
+			d.skipModuleValues()
+		}
+		t = valueType(d.uint8())
+	}
 	kind, known := kindOf(t, version == valkeyVersion)
 	if !known {
 		d.damagedf("the type %d is unknown", t)
 	}
 	d.undecoded = d.err == nil
-	return Value{Kind: kind, typ: t, d: d}
+	return Value{Kind: kind, typ: t, annotated: annotated, d: d}
 }
 
 // end reads what follows the last record. Further data is an error, because in an append-only file it is the newer writes.

@@ -48,13 +48,29 @@ func (d *decoder) stream(t valueType) (state structure.StreamState) {
 		state.MaxDeleted, state.Added = d.streamID(), d.count()
 	}
 	if d.wanted() && (length != uint64(state.Len) || last.Compare(state.Last) > 0) {
-		d.damagedf("a stream's length or last ID does not agree with its entries")
+		d.refusef("it is a stream whose length or last ID does not agree with its entries; copy those to a new key")
 	}
 	groups := map[string]bool{}
 	for range d.times {
 		d.group(t, d.name(groups))
 	}
+	if t >= typeStream4 {
+		d.skipProducers()
+	}
 	return state
+}
+
+// skipProducers skips what a stream keeps for XADD IDMP: two settings, the recent IDs of each producer, and two counters.
+func (d *decoder) skipProducers() {
+	_, _ = d.length(), d.length()
+	for range d.times {
+		d.skipText()
+		for range d.times {
+			d.skipText()
+			d.streamID()
+		}
+	}
+	_, _ = d.length(), d.length()
 }
 
 // streamNode reads the items of a node, and returns the number of its entries. last is the ID of the entry before them.
@@ -185,13 +201,18 @@ func (d *decoder) group(t valueType, name []byte) {
 	consumers := map[string]bool{}
 	for range d.times {
 		u := structure.ConsumerInfo{Group: name, Name: d.name(consumers), Seen: int64(d.littleEndian(8))}
-		if t == typeStream3 {
+		if t >= typeStream3 {
 			d.skip(8) // its last successful read
 		}
 		for range d.times {
 			d.deliver(&u, pending, d.rawStreamID())
 		}
 		d.emit(u.Element())
+	}
+	if t >= typeStream5 {
+		for range d.times {
+			d.refusef("its group %.64q has the entry %s, which XNACK has left without a consumer; claim it with XAUTOCLAIM", name, d.rawStreamID())
+		}
 	}
 	if d.wanted() && slices.ContainsFunc(pending, func(p delivery) bool { return !p.owned }) {
 		d.damagedf("a pending entry has no consumer")

@@ -25,13 +25,22 @@ const (
 	moduleString
 )
 
+// The tags of the elements of an array.
+const (
+	arrayString = iota
+	arrayInteger
+	arrayFloat
+	arrayShortString
+)
+
 // Value is the value of a key, before it is decoded.
 type Value struct {
 	// Kind is String or the kind of a structure.
 	Kind structure.Kind
 
-	typ valueType
-	d   *decoder
+	typ       valueType
+	annotated bool // a module has attached metadata to the key
+	d         *decoder
 }
 
 // Decode reads the value, once, and passes its elements to add, which may keep them. A string is one element without an
@@ -42,6 +51,9 @@ type Value struct {
 func (v Value) Decode(add func(structure.Element) error) (structure.StreamState, error) {
 	d := v.d
 	d.add, d.unsupported, d.undecoded = add, nil, false
+	if v.annotated {
+		d.refusef("it has metadata of a module")
+	}
 	state := d.value(v.typ)
 	if d.in == nil && d.more() {
 		d.damagedf("more data follows the value")
@@ -177,8 +189,11 @@ func (d *decoder) value(t valueType) (state structure.StreamState) {
 		d.packedScores(ziplist)
 	case typeSortedListpack:
 		d.packedScores(listpack)
-	case typeStream1, typeStream2, typeStream3:
+	case typeStream1, typeStream2, typeStream3, typeStream4, typeStream5:
 		return d.stream(t)
+	case typeArray:
+		d.refusef("it is an array, which has no equivalent here")
+		d.skipArray()
 	case typeModule:
 		d.refusef("it has the type %s of a module", d.module())
 	default:
@@ -311,10 +326,15 @@ func (d *decoder) module() string {
 	for id := d.length(); len(name) < 9; id <<= 6 {
 		name = append(name, letters[id>>58])
 	}
+	d.skipModuleValues()
+	return string(name)
+}
+
+func (d *decoder) skipModuleValues() {
 	for {
 		switch tag := d.length(); tag {
 		case moduleEnd: // or a failure
-			return string(name)
+			return
 		case moduleSigned, moduleUnsigned:
 			d.length()
 		case moduleFloat:
@@ -325,6 +345,25 @@ func (d *decoder) module() string {
 			d.skipText()
 		default:
 			d.damagedf("a module's value has the tag %d", tag)
+		}
+	}
+}
+
+// skipArray skips the count of an array's elements, its optional cursor, and the index, tag and value of each element.
+func (d *decoder) skipArray() {
+	n := d.length()
+	if d.length() != 0 {
+		d.length()
+	}
+	for ; n > 0 && d.err == nil; n-- {
+		d.length()
+		switch tag := d.length(); tag {
+		case arrayString, arrayShortString:
+			d.skipText()
+		case arrayInteger, arrayFloat:
+			d.skip(8)
+		default:
+			d.damagedf("an array's element has the tag %d", tag)
 		}
 	}
 }

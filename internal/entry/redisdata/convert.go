@@ -49,7 +49,7 @@ func (db *Database) Convert(key []byte, v rdb.Value, do func(Step) error) error 
 		return c.write(space.KindBytes, c.chunk[0].Value)
 	case len(c.chunk) == 0 && v.Kind != structure.Stream:
 		return ErrEmpty
-	case v.Kind == structure.Map && !c.begun:
+	case v.Kind == structure.Map && !c.begun && !c.needsMap:
 		fields := structure.AppendFields(nil, c.chunk)
 		if len(fields) > space.MaxValueBytes {
 			break
@@ -73,11 +73,16 @@ type converter struct {
 	chunk []structure.Element
 	bytes int
 	begun bool // a step has been passed on
+	// needsMap says that a hash has a name that an entry of fields cannot have.
+	needsMap bool
 }
 
 func (c *converter) add(x structure.Element) error {
 	if c.kind == structure.Map && (len(x.ID) == 0 || len(x.ID) > space.MaxKeyBytes) {
-		return rdb.Unsupportedf("it has a field whose name has %d bytes, not 1 to %d", len(x.ID), space.MaxKeyBytes)
+		// As for HSET: queries do not see the fields of a map, so the database must allow that for any large hash.
+		if c.needsMap = true; HashLimit(&c.db.Def, c.db.Level) != structure.SmallHash {
+			return rdb.Unsupportedf("it has a field whose name has %d bytes, not 1 to %d", len(x.ID), space.MaxKeyBytes)
+		}
 	}
 	if len(c.chunk) == chunkElements || c.bytes > chunkBytes {
 		if err := c.load(structure.StreamState{}, false); err != nil {
