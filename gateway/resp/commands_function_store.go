@@ -178,10 +178,17 @@ func (cs *connState) changeCatalog(added []*script, change func(*functions.Catal
 	if err != nil {
 		return err
 	}
-	old, err := catalogEntries(&before)
-	entries, failed := catalogEntries(&after)
-	if err := cmp.Or(err, failed); err != nil {
-		return err
+	old, entries := libraryEntries(before.Without(&after)), libraryEntries(after.Without(&before))
+	switch {
+	case len(old)+len(entries) == 0:
+	case len(after.Libraries) == 0:
+		old[catalogKey] = ""
+	default:
+		value, err := grid.Marshal(&after)
+		if err != nil {
+			return err
+		}
+		entries[catalogKey] = string(value)
 	}
 	for _, s := range added {
 		entries[sourceKeyPrefix+s.library.Digest] = s.source
@@ -201,21 +208,16 @@ func (cs *connState) makeFunctionSpace() error {
 	return err
 }
 
-// catalogEntries returns the entries that stand for a catalog, by key. Those of the sources have no value.
-func catalogEntries(catalog *functions.Catalog) (map[string]string, error) {
+// libraryEntries returns the entries of some libraries, by key. Those of the sources have no value.
+func libraryEntries(catalog *functions.Catalog) map[string]string {
 	entries := map[string]string{}
-	if len(catalog.Libraries) == 0 {
-		return entries, nil
-	}
 	for name, digest := range catalog.Digests() {
 		entries[functionKeyPrefix+name] = digest
 	}
 	for i := range catalog.Libraries {
 		entries[sourceKeyPrefix+catalog.Libraries[i].Digest] = ""
 	}
-	value, err := grid.Marshal(catalog)
-	entries[catalogKey] = string(value)
-	return entries, err
+	return entries
 }
 
 // writeDifference turns the old entries of the function space into the new ones.

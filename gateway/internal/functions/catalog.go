@@ -105,6 +105,21 @@ func (c *Catalog) Remove(name string) error {
 	return nil
 }
 
+// Without returns the libraries that another catalog lacks, or has with another source.
+func (c *Catalog) Without(other *Catalog) *Catalog {
+	var rest Catalog
+	others := other.Libraries
+	for _, l := range c.Libraries {
+		for len(others) > 0 && others[0].Name < l.Name {
+			others = others[1:]
+		}
+		if len(others) == 0 || others[0].Digest != l.Digest {
+			rest.Libraries = append(rest.Libraries, l)
+		}
+	}
+	return &rest
+}
+
 func (c *Catalog) search(name string) (at int, found bool) {
 	return slices.BinarySearchFunc(c.Libraries, name, func(l Library, name string) int { return strings.Compare(l.Name, name) })
 }
