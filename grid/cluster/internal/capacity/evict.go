@@ -1,7 +1,6 @@
 package capacity
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,8 +50,6 @@ type Evictor struct {
 	passed wake.Notifier // signals the end of a pass over all pools
 	uses   useSender
 
-	wasHigh atomic.Bool // see memoryWasHigh
-
 	counting sync.Mutex // guards evicted and evictedTotal
 	evicted  map[space.ID]uint64
 	// evictedTotal includes the spaces that were dropped.
@@ -82,7 +79,7 @@ func (e *Evictor) Admit(ctx context.Context, h *group.Group, home space.Partitio
 // hasRoomToDrain reports whether a space is within drainUntil.
 func (e *Evictor) hasRoomToDrain(id space.ID) bool {
 	pool := e.spaces().poolOf[id]
-	return pool != nil && e.count(pool).estimate <= pool.percent(drainUntil)
+	return pool != nil && e.measure(pool).estimate <= pool.percent(drainUntil)
 }
 
 // Crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
@@ -119,13 +116,12 @@ func (e *Evictor) spend(pool *memoryPool, bytes int64) bool {
 	if pool.credit.Add(-bytes) >= 0 {
 		return true
 	}
-	use := e.measure(pool)
-	room := pool.holdAt(use) - use.estimate
-	pool.credit.Store(min(min(pool.limit, cmp.Or(e.n.cfg.MaxMemory, pool.limit))/creditDivisor, room))
-	if use.estimate > use.percent(evictFrom) && pool.policy.Deletes() {
+	used := e.measure(pool).estimate
+	pool.credit.Store(min(pool.limit/creditDivisor, pool.percent(evictHold)-used))
+	if used > pool.percent(evictFrom) && pool.policy.Deletes() {
 		wake.Signal(e.due)
 	}
-	return room >= 0
+	return used <= pool.percent(evictHold)
 }
 
 func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
@@ -137,19 +133,15 @@ func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) e
 		if pool == nil {
 			return nil
 		}
-		use := e.measure(pool)
-		used := use.estimate
+		used := e.measure(pool).estimate
 		switch {
-		case used <= pool.holdAt(use):
+		case used <= pool.percent(evictHold):
 			return nil
 		case !pool.policy.Deletes():
 			return rpc.NoRoom(pool.full()+", and has the policy "+pool.policy.String(), "delete entries, raise the limit, or choose a policy that evicts")
 		case pool == tried && pool.exhausted.Load():
 			return rpc.NoRoom(pool.full()+", and has no entry that the policy "+pool.policy.String()+" may evict", "delete entries, raise the limit, or choose another policy")
 		case ctx.Err() != nil, pool == tried && used >= before && !backoff.Pause(ctx, evictAgain):
-			if used <= pool.percent(evictHold) { // only the member's own mark refuses below the pool's limit
-				return nil
-			}
 			return &space.Error{Code: space.CodeFull, Detail: pool.full() + ", and eviction is behind", Hint: "nothing was changed; try again, or raise the limit"}
 		}
 		passed := e.passed.Changed()
@@ -180,7 +172,7 @@ func (e *Evictor) run() {
 		}
 		for _, pool := range e.spaces().pools {
 			use := e.measure(pool)
-			if !pool.policy.Deletes() || use.estimate <= use.percent(evictFrom) {
+			if !pool.policy.Deletes() || use.estimate <= pool.percent(evictFrom) {
 				pool.exhausted.Store(false)
 				pool.leftToOthers = time.Time{}
 				continue
@@ -199,7 +191,7 @@ func (e *Evictor) run() {
 func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
 	ctx, cancel := context.WithTimeout(e.n.Ctx, evictTime)
 	defer cancel()
-	excess := int64(float64(use.local) * (1 - float64(use.percent(evictTo))/float64(use.estimate)))
+	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
 	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)
 	ownOnly := !pool.leftToOthers.IsZero() && time.Since(pool.leftToOthers) > evictPatience
 	complete := !ownOnly
@@ -213,7 +205,7 @@ func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample)
 	pool.exhausted.Store(complete && len(samples) == 0)
 	proposed = e.propose(ctx, eviction.Choose(pool.policy, samples, plan))
 	switch {
-	case proposed || ownOnly || use.estimate <= use.percent(evictHold):
+	case proposed || ownOnly || use.estimate <= pool.percent(evictHold):
 		pool.leftToOthers = time.Time{}
 	case pool.leftToOthers.IsZero() && len(samples) > 0:
 		pool.leftToOthers = time.Now()

@@ -9,7 +9,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
-	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
 // creditDivisor gives the part of a limit that writes may add between two measurements of its pool.
@@ -41,8 +40,6 @@ type poolUse struct {
 	entries int   // in the same
 	// estimate extends local to all partitions. It is exact where every member holds every partition.
 	estimate int64
-	// limit is the one that eviction aims at, in the unit of estimate. It is the pool's, unless the member has no room for that.
-	limit int64
 }
 
 // trackedSpace is a space whose policy is LRU or LFU.
@@ -108,49 +105,12 @@ func (e *Evictor) track(def *space.Definition, old *evictingSpaces) (t trackedSp
 // Counted returns the bytes that count against the limit of a space with an eviction policy, and 0 for any other.
 func (e *Evictor) Counted(id space.ID) int64 {
 	if pool := e.spaces().poolOf[id]; pool != nil {
-		return e.count(pool).estimate
+		return e.measure(pool).estimate
 	}
 	return 0
 }
 
-// measure is count, and also finds the limit.
-func (e *Evictor) measure(pool *memoryPool) poolUse {
-	use := e.count(pool)
-	if use.limit = pool.limit; !pool.policy.Deletes() || use.local == 0 || !e.memoryWasHigh() {
-		return use
-	}
-	others, caches := int64(0), int64(1)
-	for _, other := range e.spaces().pools {
-		if other.spaces[0].ID != pool.spaces[0].ID && other.policy.Deletes() {
-			others, caches = others+e.count(other).local, caches+1
-		}
-	}
-	share := e.cacheShare()
-	room := float64(max(share-others, share/caches)) * float64(use.estimate) / float64(use.local)
-	use.limit = int64(min(float64(pool.limit), room))
-	return use
-}
-
-// cacheShare returns the bytes that all caches together may count on this member once it is short of memory, or 0 if it
-// has no limit. Without a data directory, its logs and snapshots are in memory too.
-func (e *Evictor) cacheShare() int64 {
-	if e.n.Logs == nil {
-		return e.n.cfg.MaxMemory / 3
-	}
-	return e.n.cfg.MaxMemory / 2
-}
-
-// memoryWasHigh reports whether a measurement has ever found the member's memory at budget.High. Until then, caches keep
-// all that their own limits allow. It stays true, because they would otherwise grow back to the point of refusal.
-func (e *Evictor) memoryWasHigh() bool {
-	if !e.wasHigh.Load() && e.n.cfg.Monitor.Limits.Read().Memory >= budget.High && !e.wasHigh.Swap(true) {
-		e.n.Log.Warn("memory is short, so spaces with an eviction policy may now evict below their limits; lower those, or raise --max-memory",
-			"bytes_for_all_caches", e.cacheShare(), "max_memory", e.n.cfg.MaxMemory)
-	}
-	return e.wasHigh.Load()
-}
-
-func (e *Evictor) count(pool *memoryPool) (use poolUse) {
+func (e *Evictor) measure(pool *memoryPool) (use poolUse) {
 	for _, def := range pool.spaces {
 		bytes, entries, partitions := e.charge(def.ID)
 		use.local, use.entries = use.local+bytes, use.entries+entries
@@ -176,17 +136,6 @@ func (e *Evictor) charge(id space.ID) (bytes int64, entries, partitions int) {
 
 func (p *memoryPool) percent(n int64) int64 { return p.limit / 100 * n }
 
-func (u poolUse) percent(n int64) int64 { return u.limit / 100 * n }
-
-// holdAt returns the use above which writes wait for the eviction. They do not wait below the pool's own limit if there
-// is nothing to evict.
-func (p *memoryPool) holdAt(use poolUse) int64 {
-	if p.exhausted.Load() {
-		return p.percent(evictHold)
-	}
-	return use.percent(evictHold)
-}
-
 // full says that the pool is at its limit.
 func (p *memoryPool) full() string {
 	if p.spaces[0].SharedLimit {
@@ -199,7 +148,7 @@ func (p *memoryPool) full() string {
 func (e *Evictor) LimitsWithoutEviction() (uses []overview.LimitUse) {
 	for _, pool := range e.spaces().pools {
 		if first := pool.spaces[0]; !pool.policy.Deletes() && len(uses) < overview.MaxSpaces {
-			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.count(pool).estimate, Limit: pool.limit})
+			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.measure(pool).estimate, Limit: pool.limit})
 		}
 	}
 	return uses

@@ -3,47 +3,11 @@ package resp
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 )
-
-// A cache whose limit exceeds what its members can hold keeps everything while they have room, and evicts once their
-// memory is high. If its policy may evict nothing, it refuses no write for that.
-func TestCacheEvictsBeforeItsMemberIsFull(t *testing.T) {
-	const maxMemory, keys = 3 * cacheLimit, 3 * cacheKeys / 2
-	for _, c := range []struct {
-		policy          string
-		members, groups int
-		evicts          bool
-	}{{"allkeys-lru", 1, 1, true}, {"allkeys-random", 3, 3, true}, {"volatile-lru", 1, 1, false}} {
-		percent := new(atomic.Int64)
-		gridtest.Run(t, c.members, func(t *testing.T, members *gridtest.Cluster) {
-			p := portOf(t, members.Member(0))()
-			p.expect("CONFIG SET maxmemory 100mb maxmemory-policy "+c.policy, `\+OK`)
-			p.store("a", 0, keys, "")
-			time.Sleep(time.Second)
-			p.expect("DBSIZE", fmt.Sprint(keys))
-			percent.Store(71)
-			time.Sleep(time.Second)
-			percent.Store(50)
-			p.store("b", 0, keys, "")
-			time.Sleep(time.Second)
-			if used := p.infoNumber("used_memory_dataset"); (used <= maxMemory/3) != c.evicts || used < maxMemory/4 {
-				t.Errorf("%v: the cache has %d bytes, and a member %d", c, used, maxMemory)
-			}
-		}, withGroups(c.groups), func(c *grid.Config) {
-			c.Tune = func(n *cluster.NodeConfig) { // grid.Config takes no limit that small
-				n.MaxMemory, n.NeededMemory = maxMemory, func() int64 { return maxMemory / 100 * percent.Load() }
-			}
-		})
-	}
-}
 
 // takeJob pops a job, and writes a lock that is larger.
 const takeJob = `EVAL "local job = redis.call('lpop', KEYS[1]) redis.call('set', KEYS[2], ARGV[1]) return job" 2 `
