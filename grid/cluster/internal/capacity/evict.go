@@ -26,6 +26,9 @@ const (
 	evictFrom = 95
 	evictTo   = 94
 	evictHold = 98
+	// drainUntil is the percentage up to which transactions that take work from a queue pass a limit that refuses other
+	// writes. Otherwise workers that write a lock for each job could not empty a full queue.
+	drainUntil = 110
 	// evictTime is the timeout of one pass, so that a group without a quorum does not stop the eviction in others for long.
 	evictTime = time.Second
 	// evictAgain is the pause of a waiting write after a pass that has freed nothing.
@@ -65,12 +68,18 @@ func (e *Evictor) Admit(ctx context.Context, h *group.Group, home space.Partitio
 		if growth.Of(c.Ops) < growth.Adds || !grows(h, home, c, id) {
 			continue
 		}
-		if err := e.awaitRoom(ctx, id, until); err != nil {
+		if err := e.awaitRoom(ctx, id, until); err != nil && (!drains(h, home, c) || !e.hasRoomToDrain(id)) {
 			return err
 		}
 	}
 	e.NoteOps(h.ID, c.Ops)
 	return nil
+}
+
+// hasRoomToDrain reports whether a space is within drainUntil.
+func (e *Evictor) hasRoomToDrain(id space.ID) bool {
+	pool := e.spaces().poolOf[id]
+	return pool != nil && e.measure(pool).estimate <= pool.percent(drainUntil)
 }
 
 // Crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
