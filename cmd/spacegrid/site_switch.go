@@ -65,7 +65,7 @@ is 5 if the switch was refused or given up; the primary then serves as before.`,
 		},
 	}
 	c.Flags().DurationVar(&wait, "wait", promotionWait, "how long to wait until the site serves; 0 does not wait")
-	c.Flags().DurationVar(&drain, "drain", schedule.DefaultDrain, "how long running jobs may take to finish; those that take longer run again")
+	c.Flags().DurationVar(&drain, "drain", schedule.DefaultDrain, "how long running jobs may take to finish; those that take longer run again when their claim ends")
 	return c
 }
 

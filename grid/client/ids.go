@@ -8,7 +8,7 @@ import "context"
 // It blocks for one request to a member. It fails with ErrUnavailable if that member has no ids left and the
 // database gives none within two seconds, and with ErrInvalid if the space has no sequence that the reader may use.
 func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
-	ids, err := s.g.handle.NextIDs(ctx, "", s.def.Name, 1)
+	ids, err := s.g.handle.NextIDs(ctx, "", s.def.Name, 1, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -9,11 +9,6 @@ import (
 // entries, and the loader puts them in force again. Their tokens stay valid, because the new history goes on above the old
 // one's numbers and epochs.
 
-// LevelCarriedClaims is the level from which a store may hold claims for [Loader.Resume].
-//
-// Deprecated: It is internal to the grid.
-const LevelCarriedClaims = LevelSharedTables
-
 // carriedPrefix begins the claims in place of unfinished transactions. As transactions it would be two empty lists, which
 // are never written.
 const carriedPrefix = "\x00\x00"

@@ -94,6 +94,7 @@ const (
 	LevelGroups Level = 20
 
 	// LevelSharedTables lets a reader follow a table that the grid writes, and lets SQL write such a table too.
+	// It also lets a planned switch of sites carry claims over.
 	LevelSharedTables Level = 21
 
 	// NewestLevel is the highest one that this program knows.

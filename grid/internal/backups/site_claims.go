@@ -43,7 +43,7 @@ type claimCollector struct {
 // retries until ctx ends.
 func (a *attempt) collectClaims(ctx context.Context, r seal.Record) ([][]byte, error) {
 	state := a.router.State()
-	if state.Level < space.LevelCarriedClaims {
+	if state.Level < space.LevelSharedTables {
 		a.log.Warn("this switch ends all claims and delays, so delayed jobs run early; spacegrid upgrade finish lets later switches keep them")
 		return nil, nil
 	}
