@@ -153,7 +153,7 @@ func (g *saleGrid) startSink(ctx context.Context) error {
 		return err
 	}
 	g.sink = &saleSink{server: server, client: g.client}
-	return g.sink.add(ctx)
+	return g.sink.add(ctx, filepath.Join(g.processes[0].dir, "dsn"))
 }
 
 func (g *saleGrid) startWorker(ctx context.Context, name string, members []string) error {

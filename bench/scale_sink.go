@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -21,8 +22,8 @@ type saleSink struct {
 	client *grid.Grid
 }
 
-// add creates the tables and the sink, and returns when they have the stock.
-func (s saleSink) add(ctx context.Context) error {
+// add creates the tables and the sink, and returns when they have the stock. The members find the database in dsnFile, which it writes.
+func (s saleSink) add(ctx context.Context, dsnFile string) error {
 	ctx, cancel := context.WithTimeout(ctx, saleSinkTimeout)
 	defer cancel()
 	err := s.server.exec(ctx,
@@ -31,8 +32,11 @@ func (s saleSink) add(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := os.WriteFile(dsnFile, []byte(s.server.primary.DSN("postgres")), 0o600); err != nil {
+		return err
+	}
 	config := fmt.Sprintf("dsn: %q\nmappings: [{space: %s, table: stock, existing: true}, {space: %s, table: orders, existing: true}]",
-		s.server.primary.DSN("postgres"), saleunit.StockSpace, saleunit.OrdersSpace)
+		"file:"+dsnFile, saleunit.StockSpace, saleunit.OrdersSpace)
 	err = s.client.AddSink(ctx, grid.SinkDefinition{
 		Name: saleSinkName, Kind: peerPostgres, Required: true, Spaces: []string{saleunit.StockSpace, saleunit.OrdersSpace}, Config: config,
 	})
