@@ -38,10 +38,8 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 		for _, p := range done {
 			delete(left, p)
 		}
-		var put *cluster.NotLeaderError
-		passing := errors.As(err, &put) || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotFound)
 		switch {
-		case err != nil && !passing:
+		case err != nil && !mayPass(err):
 			return err
 		case len(left) == 0:
 			return nil
@@ -49,6 +47,12 @@ func (g *Grid) operateAll(ctx context.Context, r *assembly.SinkRequest) error {
 			return fmt.Errorf("grid: %d partitions were not done in time: %w", len(left), errors.Join(err, ctx.Err()))
 		}
 	}
+}
+
+// mayPass reports whether another round may not meet a member's error.
+func mayPass(err error) bool {
+	_, notLeader := errors.AsType[*cluster.NotLeaderError](err)
+	return notLeader || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotFound)
 }
 
 // operateRound asks every member once. It returns the partitions that were handled, and one of the
@@ -83,8 +87,8 @@ func (g *Grid) operateRound(ctx context.Context, body []byte) (done []space.Part
 			if errors.Is(failed, ErrConflict) {
 				cancel()
 			}
-			var put *cluster.NotLeaderError
-			if failed != nil && (err == nil || !errors.As(failed, &put) && !errors.Is(failed, ErrUnavailable) && !errors.Is(failed, ErrNotFound)) {
+			_, working := errors.AsType[unansweredError](failed)
+			if failed != nil && (err == nil || !mayPass(failed) || working && mayPass(err)) {
 				err = fmt.Errorf("member %s: %w", members[i].ID, failed)
 			}
 		})
