@@ -41,7 +41,7 @@ func (a *app) unlessStandby(c *cobra.Command, url string, unreached error) error
 func fetchProbe(ctx context.Context, url, caFile string) ([]byte, error) {
 	transport := &http.Transport{DisableKeepAlives: true}
 	if caFile != "" {
-		ca, err := os.ReadFile(caFile)
+		ca, err := os.ReadFile(caFile) //nolint:gosec // the user names the file
 		if err != nil {
 			return nil, err
 		}

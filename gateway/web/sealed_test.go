@@ -45,7 +45,9 @@ func TestASealedSiteRefusesEveryRoute(t *testing.T) {
 				t.Fatal(w.Body)
 			}
 		}
-		var lock struct{ ID string }
+		var lock struct {
+			ID string `json:"id"`
+		}
 		accesstest.Must(t, json.Unmarshal(d.send(token, http.MethodPost, "http://localhost/v1/locks/name", "{}").Body.Bytes(), &lock))
 		sitetest.Replace(t, g)
 		for _, rt := range routes() {
