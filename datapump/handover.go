@@ -20,7 +20,14 @@ type handover struct {
 func newHandover() *handover { return &handover{err: make(chan error, 1)} }
 
 func (h *handover) clear() {
-	h.batch.Sections, h.changes, h.fed = h.batch.Sections[:0], h.changes[:0], h.fed[:0]
+	h.batch.Sections, h.changes = h.batch.Sections[:0], h.changes[:0]
+	h.forgetFeeds()
+}
+
+// forgetFeeds zeroes the pointers, since one to a removed feed would keep its partition in memory.
+func (h *handover) forgetFeeds() {
+	clear(h.fed)
+	h.fed = h.fed[:0]
 }
 
 // send has the sink write the next batch, on a goroutine that land waits for. If the pump
@@ -100,6 +107,7 @@ func (p *Pump) land() {
 			p.enqueueLocked(f)
 		}
 	}
+	h.forgetFeeds()
 }
 
 // wroteLocked records that the sink has a section of a feed.

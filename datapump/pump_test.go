@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/datapump/sinktest"
@@ -677,6 +679,26 @@ func TestCloseAndRemove(t *testing.T) {
 		}
 		if err := p.Add(2, src); !errors.Is(err, datapump.ErrClosed) {
 			t.Errorf("adding to a closed pump ends with %v", err)
+		}
+	})
+}
+
+// A partition that has been removed is not kept in memory, even if the pump has nothing to do afterwards.
+func TestARemovedSourceIsFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := open(t, datapump.Config{Sink: sinktest.NewMemory()})
+		src := sinktest.NewSource(1, space.History{1})
+		src.Define(1)
+		add(t, p, src)
+		flush(t, p)
+		src.Put(1, "key", "value")
+		p.Notify(1)
+		flush(t, p)
+		removed := weak.Make(src)
+		p.Remove(1)
+		synctest.Wait()
+		if runtime.GC(); removed.Value() != nil {
+			t.Error("the pump still refers to the source")
 		}
 	})
 }
