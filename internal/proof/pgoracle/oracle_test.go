@@ -104,8 +104,12 @@ func newStand(t *testing.T, members, groups int) *stand {
 	t.Cleanup(proxy.Close)
 	near := strings.Replace(dsn, "user=postgres", "user="+Role, 1)
 	_, port, _ := strings.Cut(proxy.Addr(), ":")
+	flags := []string{"--partitions", "6"}
+	if members > 1 { // so that the reader's host lacks a group
+		flags = append(flags, "--copies", fmt.Sprint(members-1))
+	}
 	s := &stand{conn: conn, server: server, members: labtest.Open(t, lab.Config{
-		Members: members, Groups: groups, DiskBytes: -1, Flags: []string{"--partitions", "6"},
+		Members: members, Groups: groups, DiskBytes: -1, Flags: flags,
 		Env: []string{dsnEnv + "=" + near, distantEnv + "=" + near + " host=127.0.0.1 port=" + port},
 	})}
 	s.start(t)
