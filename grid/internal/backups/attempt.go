@@ -237,7 +237,8 @@ func (a *attempt) mark(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.clock = (markClock{last: now, at: at.monotonic}); step != 0 {
+	a.clock = markClock{last: now, at: at.monotonic}
+	if step != 0 {
 		a.log.Warn("the clock of a backup has been set, so a new span begins; no change is missing", "by", step.Round(time.Second))
 	}
 	a.marked, a.marked.Account, a.sweepDue = m, account, a.sweepDue || pruned

@@ -26,7 +26,8 @@ func groupOf(state *cluster.State, q *handle.IDRequest) cluster.GroupID {
 
 // takeNear answers a request from this member's block for the group that it prefers. It returns nil if it cannot.
 func (m *Manager) takeNear(ctx context.Context, from idSource, q *handle.IDRequest) []int64 {
-	if from.group = groupOf(m.router.State(), q); from.group == 0 || q.Block {
+	from.group = groupOf(m.router.State(), q)
+	if from.group == 0 || q.Block {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, nearPatience)

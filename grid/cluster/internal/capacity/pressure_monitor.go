@@ -126,7 +126,8 @@ func (m *pressureMonitor) collectAfterMoves() {
 	if hosted < m.hosted {
 		m.left = time.Now()
 	}
-	if m.hosted = hosted; time.Since(m.left) < collectAfterLeaving {
+	m.hosted = hosted
+	if time.Since(m.left) < collectAfterLeaving {
 		wake.Signal(m.collect)
 	}
 }
