@@ -97,6 +97,9 @@ const (
 	// It also lets a planned switch of sites carry claims over.
 	LevelSharedTables Level = 21
 
+	// LevelSharedCalls lets calls of handlers share one commit across groups, each under its caller's identity.
+	LevelSharedCalls Level = 22
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelSharedTables
+	NewestLevel = LevelSharedCalls
 )
