@@ -15,16 +15,17 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
-// A call that can use neither its group's memory nor the router alone (handler_routed.go) runs in Transact, on the member
+// A call that can use neither its group's memory nor the router alone (handler_routed.go) runs in a transaction on the member
 // that leads the partition of its routing key. All callers of a hot key therefore share that member's queue and its
 // batches. That applies to a contended call that uses several groups, to a retry, and below LevelMethods to every call of
 // a method that was added with HandleAcross.
 //
-// The commit is not one command of that partition, whose session table could recognize a retry. So every
-// call writes a deduplication record in its transaction, as a call with a request id does. Without an id,
-// the record is named after the identity of the call, and is kept only until the caller's last retry.
+// From LevelSharedCalls on, the shared commit records the reply of each call under that call's identity. Below that level,
+// and in a retry, which has closed its identity, a call writes a deduplication record instead, as one with a request id
+// does. Without an id, the record is named after the identity of the call, and is kept only until the caller's last retry.
 
 const (
 	// identityMargin is how long the identity of a call outlives its caller's deadline. The transaction gets that
@@ -47,25 +48,31 @@ func (h *hostedHandler) needsTransact(call *cluster.Invocation, level space.Leve
 // Across reports whether a call whose home has the given level skips the memory of its group.
 func (h *handlerRegistry) Across(call *cluster.Invocation, level space.Level) bool {
 	handler := h.find(call)
-	return handler != nil && (handler.needsTransact(call, level) || handler.route != nil && handler.route.group.skips())
+	return handler != nil && (handler.needsTransact(call, level) || handler.skipsGroup(call))
+}
+
+// skipsGroup reports whether a call is likely to use several groups. It does not try the memory of its group while its key has a
+// queue on this member: that would open a second queue, and each would have to wait for the locks of the other.
+func (h *hostedHandler) skipsGroup(call *cluster.Invocation) bool {
+	return h.route != nil && h.route.group.missing() && (h.route.group.skips() || h.g.keyQueues.HasKey(string(call.Key)))
 }
 
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
-// call's identity expires. The handler runs on a goroutine of its own, so that one which hangs blocks nobody.
-func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
-	return h.invokeAcross(ctx, call, left, false)
+// call's identity expires. The handler runs on a goroutine of the pool, so that one which hangs blocks nobody.
+func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error) {
+	return h.invokeAcross(ctx, call, left, pool, false)
 }
 
 // TryAcross is InvokeAcross on a follower, which leaves a call to the leader after its second conflict. The first
 // may be due to a stale replica.
-func (h *handlerRegistry) TryAcross(ctx context.Context, call *cluster.Invocation, left time.Duration) ([]space.Op, error) {
-	return h.invokeAcross(ctx, call, left, true)
+func (h *handlerRegistry) TryAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error) {
+	return h.invokeAcross(ctx, call, left, pool, true)
 }
 
 // Hosts reports whether the handler of a call is registered.
 func (h *handlerRegistry) Hosts(call *cluster.Invocation) bool { return h.find(call) != nil }
 
-func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, onFollower bool) ([]space.Op, error) {
+func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool, onFollower bool) ([]space.Op, error) {
 	handler, g := h.find(call), h.grid.Load()
 	if handler == nil || g == nil {
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
@@ -76,16 +83,20 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 	}
 	ctx, cancel := context.WithTimeout(access.With(ctx, nil), timeout)
 	defer cancel()
-	if err := g.handle.OpenAnswers(ctx); err != nil {
-		return nil, acrossError(err)
-	}
-	x := &acrossCall{handler: handler, call: call, keep: handler.Remember, onFollower: onFollower, answer: make(chan error, 2)}
-	if x.named = *call; call.ID == "" {
-		x.named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
+	x := &acrossCall{handler: handler, call: call, onFollower: onFollower, answer: make(chan error, 2)}
+	if call.ID != "" || call.Repeat || g.unguarded.State().Level < space.LevelSharedCalls {
+		if err := g.handle.OpenAnswers(ctx); err != nil {
+			return nil, acrossError(err)
+		}
+		named := *call
+		if x.keep = handler.Remember; call.ID == "" {
+			named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
+		}
+		x.recordKey = dedupKey(&named, g.Partitions())
 	}
 	x.trace = tracing.NewCall(ctx, call.Unit, call.Handler, string(g.node.Name()))
 	defer x.trace.End()
-	go func() { x.answer <- acrossError(g.transact(ctx, hosting.OptionsOf(ctx), x.run)) }()
+	pool.Go(func() { x.answer <- acrossError(g.transact(ctx, hosting.OptionsOf(ctx), x.run)) })
 	select {
 	case err := <-x.answer:
 		if err != nil {
@@ -104,8 +115,9 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 type acrossCall struct {
 	handler *hostedHandler
 	call    *cluster.Invocation
-	named   cluster.Invocation // the call with the id of its record
-	keep    time.Duration      // the lease of the record
+	// recordKey and keep are the key and the lease of its deduplication record. The key is nil if it needs none.
+	recordKey []byte
+	keep      time.Duration
 	// onFollower says that this member does not lead, and rerun that the handler has run twice here.
 	onFollower, rerun bool
 	// answer gets the result of the transaction, and before that the error of a run that is abandoned.
@@ -116,6 +128,8 @@ type acrossCall struct {
 	// record and written are the outcome of the last run, and the spaces that it wrote: see markWritten.
 	record  dedupRecord
 	written space.Seq
+	// response backs that of the last run's source.
+	response space.Op
 }
 
 // run is the function of the call's transaction.
@@ -133,17 +147,12 @@ func (x *acrossCall) run(s *gridSource) error {
 	tx := &s.tx
 	new(handlerRun).attach(tx, x.call)
 	s.unversioned = true
-	key := dedupKey(&x.named, s.g.Partitions())
-	var known bool
-	var err error
-	// A retry must not take its turn for this read: it has yet to get a slot, and the calls behind it hold those.
-	s.queue.Bypass(true)
-	x.record, known, err = x.handler.recall(tx, key)
-	s.queue.Bypass(false)
-	if known || err != nil {
+	if known, err := x.recall(s); known || err != nil {
 		x.written = ^space.Seq(0) >> 1 // the first attempt may have written any space
 		return err
 	}
+	defer x.countRoute(tx)
+	var err error
 	x.record.Response, err = x.handler.executeTraced(s, x.trace, x.abandon)
 	switch {
 	case tx.broken != nil:
@@ -155,22 +164,65 @@ func (x *acrossCall) run(s *gridSource) error {
 		}
 		tx.dropWrites()
 	}
-	x.written = 0
+	x.written = tx.writtenSpaces()
+	return x.recordOutcome(s)
+}
+
+// recall begins the outcome of a run, and reports whether the deduplication record already has it.
+func (x *acrossCall) recall(s *gridSource) (known bool, err error) {
+	if x.recordKey == nil {
+		x.record = dedupRecord{}
+		return false, nil
+	}
+	// A retry must not take its turn for this read: it has yet to get a slot, and the calls behind it hold those.
+	s.queue.Bypass(true)
+	defer s.queue.Bypass(false)
+	x.record, known, err = x.handler.recall(&s.tx, x.recordKey)
+	return known, err
+}
+
+// recordOutcome makes the commit of a run keep its outcome for a retry. A run without an effect needs that only if it has an id.
+func (x *acrossCall) recordOutcome(s *gridSource) error {
+	if x.recordKey != nil {
+		value, err := Marshal(&x.record)
+		if err != nil {
+			return err
+		}
+		return s.tx.Write(answerSpace, Entry{Key: x.recordKey, Value: value, Kind: Fields, Lease: x.keep})
+	}
+	if call := x.call; s.tx.wrote() || len(s.tx.messages.list) > 0 {
+		identity := space.Command{History: call.History, Session: call.Session, Sequence: call.Sequence, Acked: call.Acked, Deadline: call.Deadline}
+		x.response = space.SharedResponse(&identity, &space.Op{Value: x.record.Response, Match: x.written})
+		x.response.Home, s.response = call.Partition, &x.response
+	}
+	return nil
+}
+
+// countRoute tells the handler's predictor whether the run has left the group of its call. While a key has a queue here, no
+// call for it tries the memory of that group.
+func (x *acrossCall) countRoute(tx *Tx) {
+	if x.handler.route == nil || tx.imported != nil {
+		return
+	}
+	table := x.handler.g.unguarded.State().Table
+	home := table[x.call.Partition]
+	x.handler.route.group.count(slices.ContainsFunc(tx.order, func(e *txEntry) bool { return table[e.partition] != home }) ||
+		slices.ContainsFunc(tx.queries, func(q txQuery) bool { return table[q.partition] != home }))
+}
+
+// writtenSpaces returns the spaces that a transaction writes: see markWritten.
+func (tx *Tx) writtenSpaces() (written space.Seq) {
 	for _, e := range tx.order {
 		if e.written || e.acks() {
-			x.written |= spaceBit(e.key.space)
+			written |= spaceBit(e.key.space)
 		}
 	}
 	for i := range tx.imported {
 		if opWrites(tx.imported[i]) {
-			x.written |= spaceBit(tx.imported[i].Space)
+			written |= spaceBit(tx.imported[i].Space)
 		}
 	}
-	value, err := Marshal(&x.record)
-	if err != nil {
-		return err
-	}
-	return tx.Write(answerSpace, Entry{Key: key, Value: value, Kind: Fields, Lease: x.keep})
+	return written
 }
 
 // executeTraced is execute with a span for the run.
@@ -213,7 +265,7 @@ func acrossError(err error) error {
 	switch {
 	case err == nil, refused, rpc.IsNoRoom(err):
 		return err
-	case errors.Is(err, ErrIndeterminate):
+	case errors.Is(err, ErrIndeterminate), errors.Is(err, space.ErrForgotten): // only a retry can learn why the identity is closed
 		return fmt.Errorf("%w: %s", ErrIndeterminate, err.Error())
 	case errors.Is(err, ErrLineFull):
 		return ErrLineFull

@@ -45,9 +45,11 @@ func (r *routePredictor) count(missed bool) {
 	}
 }
 
-func (r *routePredictor) skips() bool {
-	return r.misses.Load() >= maxMisses/2 && r.skipped.Add(1)%probeEvery != 0
-}
+// missing reports whether many recent calls have left the route.
+func (r *routePredictor) missing() bool { return r.misses.Load() >= maxMisses/2 }
+
+// skips is missing, except for the calls that try the route anyway.
+func (r *routePredictor) skips() bool { return r.missing() && r.skipped.Add(1)%probeEvery != 0 }
 
 // countInGroup records the error of a run on the memory of a group. r may be nil.
 func (r *handlerRoute) countInGroup(err error) {

@@ -76,6 +76,10 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 			}
 		}
 	}
+	if o := s.response; writes && o != nil { // it cannot be prepared, so its partition decides
+		add(o.Home, *o)
+		home = int(o.Home)
+	}
 	return parts, home
 }
 

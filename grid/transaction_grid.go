@@ -24,6 +24,8 @@ type gridSource struct {
 	prefetched txPrefetch
 	// steps has the writes of a transaction that runs in steps.
 	steps *txqueue.MergedCommit
+	// response is set in the run of a handler whose commit records the call's reply: see space.SharedResponse.
+	response *space.Op
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool
 	// retried says that an earlier attempt has failed, and readView that this one has read from a view or a follower.
@@ -39,6 +41,9 @@ func (s *gridSource) asGrid() *gridSource { return s }
 func (s *gridSource) forPort() bool { return s.port != nil }
 
 func (s *gridSource) level() space.Level { return s.g.router.State().Level }
+
+// wrote reports whether the commit of the run changes anything.
+func (s *gridSource) wrote() bool { return s.response != nil || s.tx.wrote() }
 
 func (s *gridSource) keptLease(*txEntry) time.Duration { return Forever }
 

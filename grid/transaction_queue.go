@@ -73,7 +73,7 @@ func (s *gridSource) send(parts []*cluster.TxnPart, writes bool) error {
 	if err := checkOutsideCommit(s.tx.ctx, parts); err != nil {
 		return err
 	}
-	return s.queueError(s.queue.Send(s.tx.ctx, queuedTx{&s.tx}, parts, writes && s.tx.wrote()))
+	return s.queueError(s.queue.Send(s.tx.ctx, queuedTx{&s.tx}, parts, writes && s.wrote()))
 }
 
 // queueError aborts a run that has read speculatively but needs committed data. It returns other errors as they are.

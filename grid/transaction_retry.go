@@ -69,7 +69,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 func (s *gridSource) run(f func(*gridSource) error) error {
 	defer s.queue.EndTurn()
 	err := s.callValidated(f)
-	s.writer = s.writer || err == nil && s.tx.wrote()
+	s.writer = s.writer || err == nil && s.wrote()
 	switch {
 	case s.tx.conflict != nil:
 		return &retryableError{s.tx.conflict}

@@ -58,7 +58,7 @@ func (s *snapshotSource) search(def *space.Definition, q txQuery, one bool) ([]E
 
 func (s *snapshotSource) commit(writes bool) error {
 	switch {
-	case !writes || !s.tx.wrote():
+	case !writes || !s.wrote():
 		return nil
 	case s.searched:
 		return ErrConflict

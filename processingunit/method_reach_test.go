@@ -129,8 +129,8 @@ func ignoreDiscarded(err error) error {
 	return err
 }
 
-// In one group a call is one command, whatever it touches: it leaves no deduplication record. The calls for a hot key run
-// once or twice each, also if that key is not their routing key.
+// A call commits under its caller's identity, whatever it touches and in any number of groups: it leaves no deduplication
+// record. The calls for a hot key run a few times at most, also if that key is not their routing key.
 func TestCallsForAHotKeyShareCommits(t *testing.T) {
 	const callers, each = 60, 10
 	for name, request := range map[string]func(caller, n int) cart{
@@ -139,7 +139,7 @@ func TestCallsForAHotKeyShareCommits(t *testing.T) {
 		"two hot items": func(caller, _ int) cart { return cart{First: fmt.Sprint("item", caller%2), Rest: []string{"hot"}} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+			groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 				var runs cartRuns
 				runs.deploy(t, c, 0, 1, 2)
 				g := c.Dial()
@@ -163,6 +163,45 @@ func TestCallsForAHotKeyShareCommits(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// Calls for a hot key that share commits across groups take effect once each, and get their own responses, whichever member
+// is killed meanwhile. After that one member leads two groups.
+func TestSharedCommitsOutliveTheirCoordinator(t *testing.T) {
+	const callers, each = 24, 8
+	for victim := range 3 {
+		gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+			var runs cartRuns
+			runs.deploy(t, c, 0, 1, 2)
+			g, want := c.Dial(), map[string]int{"hot": callers * each, "total": callers * each, "half": callers / 2 * each}
+			var wg sync.WaitGroup
+			wg.Go(func() {
+				for runs.sum() < callers*each*3/4 {
+					time.Sleep(time.Millisecond)
+				}
+				c.Kill(victim)
+			})
+			var responses [callers/2*each + 1]atomic.Int32
+			for i := range callers {
+				own := fmt.Sprint("own", i)
+				want[own] = each
+				r := cart{First: "half", Rest: []string{own, "hot", "total"}, Takes: 100 * time.Microsecond}
+				if i%2 == 1 {
+					r.First, r.Rest = own, r.Rest[1:]
+				}
+				wg.Go(func() {
+					for n := 1; n <= each; n++ {
+						got, err := addOne.Call(t.Context(), g, r)
+						if err != nil || i%2 == 1 && got != n || i%2 == 0 && responses[got].Add(1) > 1 {
+							t.Errorf("call %d for %s: %d, %v", n, r.First, got, err)
+						}
+					}
+				})
+			}
+			wg.Wait()
+			wantCounts(t, g, want)
+		}, groupstest.PerMember)
 	}
 }
 
@@ -270,7 +309,7 @@ func TestLeasesInOtherPartitions(t *testing.T) {
 }
 
 // A retry after an unknown outcome gets the first response, whether the first attempt was a command of its group, a commit
-// across groups or, after conflicts, a run of Transact, and although the retry's own run would take the other route.
+// across groups or, after conflicts, one that it could share, and although the retry's own run would take the other route.
 func TestARetryFindsEitherRoute(t *testing.T) {
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		var spread atomic.Bool

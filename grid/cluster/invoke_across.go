@@ -14,16 +14,19 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
+// errHomeMoved holds back the reply to a retry, whose earlier attempt has shared a commit with other calls.
+var errHomeMoved = errors.New("cluster: the call has committed, and the partition that decided so has just moved")
+
 // acrossInvoker is an Invoker that can also run a handler in a transaction of its own, which it commits through the
-// member's router. That reaches other groups, and needs a deduplication record instead of a command of the call.
+// member's router. That reaches other groups, and the call may share that commit with others.
 type acrossInvoker interface {
 	// Across reports whether a call whose home has the given level should run in that way from the start.
 	Across(call *Invocation, level space.Level) bool
 	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the call's
 	// identity expires, which is five seconds after the caller's deadline.
-	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)
 	// TryAcross is InvokeAcross for a follower. It returns rpc.ErrLeaderOnly instead of queuing for a contended entry.
-	TryAcross(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+	TryAcross(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)
 	// InvokeRouted runs the first attempt of a call with the reads of the member's router, and commits it through that
 	// under the call's identity. It returns rpc.ErrLeaderOnly if the call has had no effect, and needs a queue.
 	InvokeRouted(ctx context.Context, call *Invocation, pool *stack.Pool) ([]byte, error)
@@ -34,7 +37,7 @@ type acrossInvoker interface {
 }
 
 // acrossFunc is InvokeAcross or TryAcross.
-type acrossFunc func(ctx context.Context, call *Invocation, left time.Duration) ([]space.Op, error)
+type acrossFunc func(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)
 
 // inTransact reports whether a call skips the scheduler of its group.
 func (n *localNode) inTransact(home *group.Hosted, call *Invocation) bool {
@@ -42,14 +45,14 @@ func (n *localNode) inTransact(home *group.Hosted, call *Invocation) bool {
 }
 
 // invokeOutside runs a call that has had no effect in this attempt, outside the scheduler of its group. An earlier attempt
-// may have proposed a command, which leaves no deduplication record. So a retry first closes the call's identity, which
-// also tells whether that command has committed.
+// may have committed under the call's identity, which leaves no deduplication record. So a retry first closes that identity,
+// which also tells whether it has.
 func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
 	ctx = withTrace(ctx, call)
 	if call.Repeat {
 		reply, err := hotkey.Fence(ctx, &l.hotKeys, call)
-		if err == nil && router.HasParticipants(reply) {
-			err = h.finishCommitted(ctx, p)
+		if err == nil && reply != nil {
+			err = h.finishAttempt(ctx, l, p, reply)
 		}
 		if err != nil {
 			return nil, err
@@ -60,11 +63,31 @@ func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *grou
 	} else if reply, err := h.n.ext.across.InvokeRouted(ctx, call, &h.n.handlers); !errors.Is(err, rpc.ErrLeaderOnly) {
 		return reply, err
 	}
-	return invokeAcross(ctx, h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)
+	return h.n.invokeAcross(ctx, h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)
 }
 
-// finishCommitted installs the prepared parts of all transactions that p has decided to commit. A retry is answered only
-// after those of the attempt that committed, whose coordinator may have died.
+// finishAttempt installs the prepared parts of the attempt that has recorded a reply in p. A retry is answered only after
+// that, and the attempt's coordinator may have died.
+func (h *groupReplica) finishAttempt(ctx context.Context, l *leadership, p *group.Hosted, recorded []byte) error {
+	reply, err := space.DecodeReply(recorded)
+	if err != nil {
+		return rpc.Indeterminate(err)
+	}
+	id, prepared := router.DecidedIn(p.ID(), &reply)
+	switch home := h.FSM.Partition(id); {
+	case !prepared:
+		return nil
+	case id == p.ID():
+		return h.finishCommitted(ctx, p)
+	case home != nil:
+		return h.finishCommitted(ctx, home)
+	case l.Now(p.ID()) < reply.Clock.Add(TxnTime): // from then on, the leader of its new group finishes it
+		return rpc.Indeterminate(errHomeMoved)
+	}
+	return nil
+}
+
+// finishCommitted installs the prepared parts of all transactions that p has decided to commit.
 func (h *groupReplica) finishCommitted(ctx context.Context, p *group.Hosted) error {
 	var open []space.UnsettledTxn
 	here := false
@@ -87,7 +110,7 @@ func (h *groupReplica) finishCommitted(ctx context.Context, p *group.Hosted) err
 
 // invokeAcross answers a call as Apply would: it refuses an identity whose earlier attempts cannot be
 // known any more, and turns the response into a reply. The reply has no Seq, since the writes may lie anywhere.
-func invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *group.Hosted, call *Invocation) ([]byte, error) {
+func (n *localNode) invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *group.Hosted, call *Invocation) ([]byte, error) {
 	reply := space.Reply{Failed: -1, Clock: now}
 	switch left := call.Deadline.Sub(reply.Clock); {
 	case call.History != p.History():
@@ -95,7 +118,7 @@ func invokeAcross(ctx context.Context, invoke acrossFunc, now space.Time, p *gro
 	case left <= 0:
 		reply.Code = space.CodeLate
 	default:
-		ops, err := invoke(ctx, call, left)
+		ops, err := invoke(ctx, call, left, &n.handlers)
 		if err != nil {
 			return nil, err
 		}

@@ -43,7 +43,7 @@ func (h *groupReplica) invokeOnReplica(ctx context.Context, call *Invocation) ([
 	case !n.inTransact(p, call):
 		return h.hotKeys.InvokeOnFollower(ctx, hotKeyFollower{h}, call)
 	case p.Level() < space.LevelGroups:
-		return invokeAcross(withTrace(ctx, call), n.ext.across.TryAcross, now, p, call)
+		return n.invokeAcross(withTrace(ctx, call), n.ext.across.TryAcross, now, p, call)
 	}
 	return nil, rpc.ErrOtherGroup
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 // phaseCounter counts the requests to a member, and the commands of two-phase commit in them. before, if set, gets the
@@ -173,15 +174,19 @@ type recordedOnly struct {
 
 func (recordedOnly) Across(*Invocation, space.Level) bool { return true }
 
-func (recordedOnly) InvokeAcross(context.Context, *Invocation, time.Duration) ([]space.Op, error) {
+func (recordedOnly) InvokeAcross(context.Context, *Invocation, time.Duration, *stack.Pool) ([]space.Op, error) {
 	return nil, errors.New("the call has run again")
 }
 
-// The retry of a call whose coordinator has died after the decision is answered only when all its parts are installed.
+// The retry of a call whose coordinator has died after the decision is answered only when all its parts are installed. If
+// the call has shared its commit, another partition than its own may have decided.
 func TestARetryFinishesTheCallThatCommitted(t *testing.T) {
-	for _, ownKeys := range []int{1, 2} {
+	for _, x := range []struct {
+		ownKeys int
+		shared  bool
+	}{{1, false}, {2, false}, {1, true}, {2, true}} {
 		inRig(t, 1, NodeConfig{Groups: 2, Partitions: 4, Handlers: recordedOnly{}}, func(t *testing.T, g *rig, own *Router) {
-			n, id, keys := g.nodes["a"], defaultSpace(t, own), keysAcross(own, "k")[2-ownKeys:]
+			n, id, keys := g.nodes["a"], defaultSpace(t, own), keysAcross(own, "k")[2-x.ownKeys:]
 			ctx, die := context.WithCancel(t.Context())
 			r := routerAt(n, space.NewestLevel, &phaseCounter{Service: &n.front, before: func(first *space.Op) error {
 				if first.Code == space.OpFinish {
@@ -190,8 +195,17 @@ func TestARetryFinishesTheCallThatCommitted(t *testing.T) {
 				}
 				return nil
 			}})
-			call := callIn(t, n, keys[0])
-			_, err := router.CommitCall(ctx, r, &call, 0, runOn(r, id, keys))
+			var err error
+			call := callIn(t, n, keys[x.ownKeys-1])
+			if parts := increment(r, id, keys...); x.shared {
+				identity := space.Command{History: call.History, Session: call.Session, Sequence: call.Sequence, Deadline: call.Deadline}
+				response := space.SharedResponse(&identity, &space.Op{})
+				response.Home = parts[0].Partition
+				parts[x.ownKeys-1].Ops = append(parts[x.ownKeys-1].Ops, response)
+				err = r.Transact(ctx, parts)
+			} else {
+				_, err = router.CommitCall(ctx, r, &call, 0, runOn(r, id, keys))
+			}
 			if !errors.Is(errors.Join(err, r.Close()), rpc.ErrIndeterminate) {
 				t.Fatalf("the first attempt: %v", err)
 			}

@@ -165,6 +165,8 @@ func checkLevel(s *State, p *group.Hosted, ops []space.Op) error {
 		return fmt.Errorf("%w: a call that commits in several partitions needs level %d", ErrUnavailable, space.LevelMethods)
 	case first.Code == space.OpPrepare && first.Flags&space.FlagConfirm != 0 && p.Level() < space.LevelGroups:
 		return fmt.Errorf("%w: a group's decision of a transaction needs level %d", ErrUnavailable, space.LevelGroups)
+	case p.Level() < space.LevelSharedCalls && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpRespond && o.Txn != space.TxnID{} }):
+		return fmt.Errorf("%w: calls that share a commit need level %d", ErrUnavailable, space.LevelSharedCalls)
 	case len(ops) > space.MaxOps && p.Level() < space.LevelOnePhase:
 		return fmt.Errorf("%w: a commit of more than %d operations needs level %d", ErrUnavailable, space.MaxOps, space.LevelOnePhase)
 	case p.Level() < space.LevelStructures && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }):

@@ -214,7 +214,9 @@ func (p *Partition) prepare(c *Command) (Code, int) {
 		p.prep.results = append(p.prep.results, Result{})
 		p.prep.made = append(p.prep.made, -1)
 		code := CodeInvalid
-		if (c.Ops[i].Wait == 0 || c.mayWait()) && !c.Ops[i].reserves() {
+		if c.Ops[i].isSharedResponse() && p.Level() >= LevelSharedCalls {
+			code = p.prepareSharedReply(c, &c.Ops[i])
+		} else if (c.Ops[i].Wait == 0 || c.mayWait()) && !c.Ops[i].reserves() {
 			code = p.prepareOp(&c.Ops[i], i)
 		}
 		p.prep.results[i].Code = code

@@ -35,6 +35,7 @@ type prepared struct {
 	standIn  arena.StandIn
 	// responses back the entries of OpRespond.
 	responses []Entry
+	shared    sharedReplies
 	// preparing is set while the operations behind an OpPrepare are prepared;
 	// txn tags the changes of the transaction that is being finished.
 	preparing bool
@@ -404,6 +405,9 @@ func (pr *prepared) reset() {
 	clear(pr.results)
 	clear(pr.held)
 	clear(pr.responses)
+	if pr.committing {
+		pr.shared.reset()
+	}
 	pr.granted, pr.held, pr.responses = pr.granted[:0], pr.held[:0], pr.responses[:0]
 	pr.preparing, pr.txn, pr.apart, pr.peeks, pr.isolated = false, TxnID{}, false, false, false
 	pr.merging, pr.committing, pr.stepped, pr.validated = false, false, false, false

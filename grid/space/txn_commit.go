@@ -69,6 +69,7 @@ func (p *Partition) installCommit(steps []stepWrite) {
 		p.prep.clearVersions()
 		p.installSteps(steps)
 	}
+	p.keepSharedReplies()
 }
 
 // mayCommit returns OK if the home partition can record a commit for the transaction of o.
@@ -104,6 +105,9 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 		k := preparedKey{space: o.Space, key: o.Key, write: true, label: o.Label}
 		if p.stamped() {
 			k.place = o.Place
+		}
+		if o.isSharedResponse() && p.Level() >= LevelSharedCalls {
+			continue
 		}
 		switch o.Code {
 		case OpCheck, OpPrepare:

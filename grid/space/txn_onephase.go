@@ -98,7 +98,7 @@ func (c *Command) validateParts() error {
 		return invalid
 	}
 	for i := 1; i < len(c.Ops); i++ {
-		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) && (!call || o.Code != OpRespond) {
+		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) && !o.isSharedResponse() && (!call || o.Code != OpRespond) {
 			return invalid
 		}
 	}

@@ -143,10 +143,16 @@ func (c *callCommit) encode(first, receipt *space.Op) []byte {
 	return command.Append(make([]byte, 0, size))
 }
 
-// HasParticipants reports whether a recorded reply may be that of a call that has prepared parts in other groups.
-func HasParticipants(recorded []byte) bool {
-	reply, err := space.DecodeReply(recorded)
-	return err == nil && reply.Seq == 0 && len(reply.Results) > receiptAt && reply.Results[receiptAt].Count > 0
+// DecidedIn returns the home of the transaction that has recorded the reply of a call, whose own partition is p. It returns
+// false if that transaction cannot have prepared parts in other groups.
+func DecidedIn(p space.PartitionID, reply *space.Reply) (home space.PartitionID, prepared bool) {
+	if reply.Seq != 0 || len(reply.Results) <= receiptAt || reply.Results[receiptAt].Count == 0 {
+		return p, false
+	}
+	if shared := reply.Results[0].Count; shared > 0 { // see space.SharedResponse
+		p = space.PartitionID(shared - 1)
+	}
+	return p, true
 }
 
 // FinishCommitted installs the prepared parts of transactions that have committed. It blocks until that is done, or ctx ends.

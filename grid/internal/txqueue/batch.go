@@ -2,11 +2,13 @@ package txqueue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -49,6 +51,7 @@ type txBatch struct {
 	members      []*txMember
 	ops          map[space.PartitionID]int // an upper bound on the operations of the commit
 	bytes        int
+	responding   control.GroupID // of the calls among the members, or 0: only one group decides the commit
 }
 
 // txMember is a transaction in a batch. The fields after parts are valid once the batch is done.
@@ -130,6 +133,16 @@ func (r *txBatch) close() {
 		defer r.mu.Unlock()
 		r.closing = true
 	}
+}
+
+// claimGroup reports whether a call of the given group may join the batch, and otherwise closes it. 0 is no call.
+func (r *txBatch) claimGroup(g control.GroupID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.responding = cmp.Or(r.responding, g)
+	fits := g == 0 || g == r.responding
+	r.closing = r.closing || !fits
+	return fits
 }
 
 // Reasons why txBatch.add turns a transaction down.

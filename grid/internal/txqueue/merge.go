@@ -1,9 +1,11 @@
 package txqueue
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -28,6 +30,7 @@ type mergedPart struct {
 	checks, writes []space.Op
 	writers        []int // the transaction of each of writes
 	step           int
+	responds       bool // writes has the response of a call
 }
 
 // NewMergedCommit returns a commit without transactions.
@@ -36,7 +39,7 @@ func NewMergedCommit() *MergedCommit {
 }
 
 // Add appends the parts of the transaction with the given number. They have only checks, writes, takes,
-// operations on structures and OpStep.
+// operations on structures, OpStep and the responses of calls.
 func (m *MergedCommit) Add(number int, parts []*router.TxnPart) {
 	first := m.txns
 	for p := range splitAtSteps(parts) {
@@ -51,7 +54,9 @@ func (m *MergedCommit) Add(number int, parts []*router.TxnPart) {
 		}
 		for i := range p.Ops {
 			o := &p.Ops[i]
-			if OpWrites(*o) {
+			if o.Code == space.OpRespond {
+				part.writes, part.writers, part.responds = append(part.writes, *o), append(part.writers, number), true
+			} else if OpWrites(*o) {
 				part.writes, part.writers = append(part.writes, m.renumbered(*o, first)), append(part.writers, number)
 				m.steps[keyOfOp(o)] = part.step
 			} else if _, used := m.steps[keyOfOp(o)]; !used {
@@ -72,7 +77,8 @@ func (m *MergedCommit) renumbered(o space.Op, first uint32) space.Op {
 }
 
 // Build returns the parts of the commit. The home comes first: it is the partition with the most writes,
-// which has the hottest key, and is the only one whose keys are not locked across a log round.
+// which has the hottest key, and whose group is the only one where keys are not locked across a log round. The responses
+// of calls cannot be prepared, so if there are any, the home is among their partitions.
 func (m *MergedCommit) Build() []*router.TxnPart {
 	parts := make([]*router.TxnPart, 0, len(m.parts))
 	for id, part := range m.parts {
@@ -81,12 +87,35 @@ func (m *MergedCommit) Build() []*router.TxnPart {
 		}
 	}
 	slices.SortFunc(parts, func(a, b *router.TxnPart) int {
-		if more := len(m.parts[b.Partition].writes) - len(m.parts[a.Partition].writes); more != 0 {
-			return more
+		x, y := m.parts[a.Partition], m.parts[b.Partition]
+		if x.responds != y.responds {
+			if x.responds {
+				return -1
+			}
+			return 1
 		}
-		return int(a.Partition) - int(b.Partition)
+		return cmp.Or(len(y.writes)-len(x.writes), int(a.Partition)-int(b.Partition))
 	})
+	for _, p := range parts {
+		if !m.parts[p.Partition].responds {
+			break
+		}
+		for i := range p.Ops {
+			if o := &p.Ops[i]; o.Code == space.OpRespond {
+				o.Home = parts[0].Partition
+			}
+		}
+	}
 	return parts
+}
+
+// respondingGroup returns the group in which a transaction records the reply of a call, or 0 if it records none. That
+// response ends its first part.
+func respondingGroup(table []control.GroupID, parts []*router.TxnPart) control.GroupID {
+	if ops := parts[0].Ops; len(ops) > 0 && ops[len(ops)-1].Code == space.OpRespond {
+		return table[parts[0].Partition]
+	}
+	return 0
 }
 
 // writer returns the number of the transaction that an operation of a built part belongs to, or -1 for

@@ -268,6 +268,9 @@ func (s *State) sendInBatch(ctx context.Context, t Transaction, parts []*router.
 		}
 	}
 	r := s.batch
+	if !r.claimGroup(respondingGroup(s.to.State().Table, parts)) {
+		return true, s.RetryOnCommitted()
+	}
 	m, err := r.add(t, parts, writes, alone)
 	switch {
 	case errors.Is(err, errBatchSealed):
