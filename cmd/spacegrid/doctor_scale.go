@@ -66,7 +66,7 @@ func fewerGroups(v *overview.View) string {
 	return scale.ChooseFewest
 }
 
-// partitionsHeld returns how many partitions each member has a replica of.
+// partitionsHeld returns how many partitions each member has a complete replica of. A learner is still receiving its copy.
 func partitionsHeld(v *overview.View) map[string]int64 {
 	held := map[string]int64{}
 	for _, g := range v.Groups {
@@ -77,7 +77,9 @@ func partitionsHeld(v *overview.View) map[string]int64 {
 			}
 		}
 		for _, r := range g.Replicas {
-			held[r.Member] += partitions
+			if r.Voter {
+				held[r.Member] += partitions
+			}
 		}
 	}
 	return held

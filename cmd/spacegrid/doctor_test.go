@@ -52,7 +52,7 @@ func TestDoctorRatesGroups(t *testing.T) {
 func TestDoctorSaysWhoHoldsData(t *testing.T) {
 	on := func(members ...string) (rs []overview.Replica) {
 		for _, m := range members {
-			rs = append(rs, overview.Replica{Member: m})
+			rs = append(rs, overview.Replica{Member: m, Voter: true})
 		}
 		return rs
 	}

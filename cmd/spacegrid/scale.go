@@ -122,7 +122,9 @@ func (a *app) showScale(s *scale.Status) error {
 	if err := a.Show(s, t); err != nil || a.Flags.Output == cli.OutputJSON {
 		return err
 	}
-	a.noteAll(holdingLines(s))
+	if err := a.showParagraph(holdingLines(s)); err != nil {
+		return err
+	}
 	x := &s.Settings
 	a.Notef("groups %s, moves %s, lost-after %s, grow-after %s, shrink-after %s, copy-rate %s",
 		x.Groups, x.Moves, x.LostAfter, x.GrowAfter, x.ShrinkAfter, humanize.IBytes(uint64(x.CopyRate)))
@@ -138,6 +140,19 @@ func (a *app) showScale(s *scale.Status) error {
 		a.Notef("more is planned: spacegrid scale plan")
 	}
 	return nil
+}
+
+// showParagraph writes lines to stdout, after an empty one that ends the table above them.
+func (a *app) showParagraph(lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	text := []byte{'\n'}
+	for _, line := range lines {
+		text = fmt.Appendln(text, cli.Printable(line))
+	}
+	_, err := a.Out.Write(text)
+	return err
 }
 
 // holdingLines says what each member holds, and what another would add. A member of an earlier release
@@ -157,6 +172,9 @@ func holdingLines(s *scale.Status) (lines []string) {
 		case m.State == scale.Active && m.AwaySince.IsZero() && len(m.Replicas) == 0:
 			line += " (it serves ports, runs units, and can replace a lost member)"
 		}
+		if slices.ContainsFunc(s.Copies, func(c scale.Copy) bool { return c.Member == m.Name }) {
+			line += ", is receiving a copy"
+		}
 		if m.MaxMemory > 0 {
 			line += fmt.Sprintf(", and needs %d%% of its memory", scale.Percent(m.NeededMemory, m.MaxMemory))
 		}
@@ -172,14 +190,27 @@ func copyLines(s *scale.Status) (lines []string) {
 		if c.Partition != nil {
 			line = fmt.Sprintf("partition %d from group %d to %d", *c.Partition, c.From, c.Group)
 		}
-		line += fmt.Sprintf(": %s of %s, %s/s, %v left", humanize.IBytes(uint64(c.Done)), humanize.IBytes(uint64(c.Total)),
-			humanize.IBytes(uint64(c.Rate)), time.Duration(c.Left)*time.Second)
+		line += ": " + copyProgress(&c)
 		if c.Waits != "" {
 			line += "; " + c.Waits
 		}
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// copyProgress gives a rate and a remaining time only while counted bytes arrive.
+func copyProgress(c *scale.Copy) string {
+	done, total := humanize.IBytes(uint64(c.Done)), humanize.IBytes(uint64(c.Total))
+	switch {
+	case c.Done == 0:
+		return "about " + total + " in all"
+	case c.Done < c.Total:
+		return fmt.Sprintf("%s of %s, %s/s, %v left", done, total, humanize.IBytes(uint64(c.Rate)), time.Duration(c.Left)*time.Second)
+	case c.Step != "":
+		return fmt.Sprintf("%s of %s, past the step %s", done, total, c.Step)
+	}
+	return done + " of " + total
 }
 
 func (a *app) showPlan(s *scale.Status) error {

@@ -139,23 +139,47 @@ func (r *scaleReport) group(g *Group, weights []control.Weight) {
 		r.Settled = false
 	}
 	for _, learner := range g.Replicas {
-		if learner.Role != Learner {
-			continue
+		if learner.Role == Learner {
+			r.Copies = append(r.Copies, r.replicaCopy(&v, learner.Member))
 		}
-		c := scale.Copy{Waits: "the member does not answer"}
-		if its := r.all[learner.Member]; its != nil {
-			if c = its.Snapshots[g.ID]; c.Total > 0 && c.Done == c.Total {
-				c.Waits = "it has the snapshot, and catches up with the log"
-			}
-		}
-		c.Kind, c.Group, c.Member, c.Total = scale.OfReplica, int(g.ID), string(learner.Member), cmp.Or(c.Total, v.Bytes)
-		r.Copies = append(r.Copies, c)
 	}
 	if m, ok := r.x.MoveOf(g.ID); ok && m.From == g.ID {
-		c := led.Leaving
-		c.Kind, c.Group, c.From, c.Partition = scale.OfPartition, int(m.To), int(m.From), new(int(m.Partition))
-		r.Copies = append(r.Copies, c)
+		r.Copies = append(r.Copies, partitionCopy(m, led.Leaving, weights[m.Partition].Bytes))
 	}
+}
+
+// replicaCopy describes the copy of a group to a learner. Only the bytes of a snapshot are counted, and a group sends
+// none while its log is complete.
+func (r *scaleReport) replicaCopy(g *scale.Group, to MemberID) scale.Copy {
+	c := scale.Copy{Waits: "the member does not answer"}
+	if its := r.all[to]; its != nil {
+		switch c = its.Snapshots[GroupID(g.Group)]; c.Total {
+		case 0:
+			c.Waits = "it replays the log, whose bytes are not counted, or waits for a snapshot"
+		case c.Done:
+			c.Waits = "it has the snapshot, and catches up with the log"
+		}
+	}
+	c.Kind, c.Group, c.Member, c.Total = scale.OfReplica, g.Group, string(to), cmp.Or(c.Total, g.Bytes)
+	return c
+}
+
+// partitionCopy describes a move, from what the source's leader last recorded and the partition's size.
+func partitionCopy(m control.PartitionMove, c scale.Copy, size int64) scale.Copy {
+	if c.Step == scale.StepDrop && !m.Decided { // the record is still that of the previous move
+		c = scale.Copy{}
+	}
+	c.Total = cmp.Or(c.Total, size) // the leader has not begun, or has taken the move over
+	if m.Decided {
+		c.Done, c.Left = c.Total, 0
+	}
+	c.Kind, c.Group, c.From, c.Partition = scale.OfPartition, int(m.To), int(m.From), new(int(m.Partition))
+	return c
+}
+
+// isLearner reports whether a member is still receiving its copy of a group.
+func isLearner(g *Group, id MemberID) bool {
+	return slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Member == id && r.Role == Learner })
 }
 
 func (r *scaleReport) member(m *Member) {
@@ -163,7 +187,10 @@ func (r *scaleReport) member(m *Member) {
 	partitions := 0
 	for i, g := range r.Groups {
 		if _, holds := r.s.Groups[i].Replica(m.ID); holds || slices.Contains(g.Voters, v.Name) {
-			v.Replicas, v.Bytes, partitions = append(v.Replicas, g.Group), v.Bytes+g.Bytes, partitions+g.Partitions
+			v.Replicas = append(v.Replicas, g.Group)
+			if !isLearner(&r.s.Groups[i], m.ID) {
+				v.Bytes, partitions = v.Bytes+g.Bytes, partitions+g.Partitions
+			}
 		}
 		if g.Leader == v.Name {
 			v.Leads = append(v.Leads, g.Group)
