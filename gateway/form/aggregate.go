@@ -61,6 +61,7 @@ func (a *Aggregate) Parse() (grid.AggregateSpec, []grid.Aggregation, error) {
 
 // ParseColumn reads a column: count, count(path), sum(path), min, max, avg,
 // distinct, top(n, path) and bottom(n, path), with a name behind "as" if wanted.
+// count(*) is the same as count.
 func ParseColumn(text string) (aggregate.Column, error) {
 	var c aggregate.Column
 	call := strings.TrimSpace(text)
@@ -93,6 +94,9 @@ func ParseColumn(text string) (aggregate.Column, error) {
 		inside = path
 	}
 	c.Path = strings.TrimSpace(inside)
+	if c.Path == "*" && c.Func == aggregate.FuncCount { // as in SQL
+		c.Path = ""
+	}
 	if c.Path == "" && c.Func != aggregate.FuncCount {
 		return bad("a path is missing")
 	}
