@@ -2,6 +2,8 @@ package web
 
 import (
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
@@ -159,7 +161,10 @@ func readValue(def *space.Definition, r *http.Request) (space.Kind, []byte, erro
 // answer is the entry removed, and none is an error.
 func (s *Server) deleteEntry(w http.ResponseWriter, r *http.Request) error {
 	op := space.Op{Code: space.OpTake}
-	give := queryFlag(r, "return")
+	give, err := wantsRemovedEntry(r)
+	if err != nil {
+		return err
+	}
 	if give {
 		op.Flags = space.FlagReturn
 	}
@@ -172,4 +177,19 @@ func (s *Server) deleteEntry(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+// wantsRemovedEntry reads the parameter return. Unlike other flags, an unknown value is refused: taking it for false
+// would delete the only copy of an entry that the caller may have asked for.
+func wantsRemovedEntry(r *http.Request) (bool, error) {
+	value := r.URL.Query().Get("return")
+	if give, valid := parseFlag(value); valid {
+		return give, nil
+	}
+	switch strings.ToLower(value) {
+	case "", "no", "off":
+		return false, nil
+	}
+	return false, invalid("return="+strconv.Quote(value)+" is not understood; nothing was deleted",
+		"Write return=1 to get the removed entry, or leave the parameter out.")
 }
