@@ -108,6 +108,9 @@ func requestKinds() []requestKind {
 // Members need a Redis port and the handlers of [Host]. A history in which some kind of request
 // never succeeded is undecided at best.
 type Atomicity struct {
+	// HotCalls sends only bursts, most of them of calls that write hot keys and unrelated ones. See hotCallKinds.
+	HotCalls bool
+
 	level     space.Level  // of the grid, when it was prepared
 	onWorkers atomic.Int64 // runs of a handler
 
@@ -119,7 +122,20 @@ type Atomicity struct {
 }
 
 // Name implements Workload.
-func (a *Atomicity) Name() string { return "atomicity" }
+func (a *Atomicity) Name() string {
+	if a.HotCalls {
+		return "hot-calls"
+	}
+	return "atomicity"
+}
+
+// kinds returns the kinds of request that a history may have.
+func (a *Atomicity) kinds() []requestKind {
+	if a.HotCalls {
+		return hotCallKinds()
+	}
+	return requestKinds()
+}
 
 // Steps implements Transactional.
 func (a *Atomicity) Steps() int { return (1 + maxSteps) / 2 }
@@ -135,17 +151,7 @@ func (a *Atomicity) Prepare(ctx context.Context, p Place) error {
 
 // Run implements Workload.
 func (a *Atomicity) Run(ctx context.Context, p Place, h *History, o Options) error {
-	deck := slices.Repeat([]*requestKind{nil}, burstWeight) // nil is a burst
-	var hot []*requestKind
-	for _, k := range requestKinds() {
-		if k.level > a.level {
-			continue
-		}
-		deck = append(deck, slices.Repeat([]*requestKind{&k}, k.weight)...)
-		if k.hot {
-			hot = append(hot, &k)
-		}
-	}
+	deck, hot := a.decks()
 	if a.level >= space.LevelMethods {
 		defer a.startWorkers(ctx, p)()
 	}
@@ -156,6 +162,26 @@ func (a *Atomicity) Run(ctx context.Context, p Place, h *History, o Options) err
 			a.burst(ctx, c, hot)
 		}
 	})
+}
+
+// decks returns what clients draw from, with nil for a burst, and what the callers of a burst draw from.
+func (a *Atomicity) decks() (deck, hot []*requestKind) {
+	deck = slices.Repeat([]*requestKind{nil}, burstWeight)
+	for _, k := range a.kinds() {
+		if k.level > a.level {
+			continue
+		}
+		weighted := slices.Repeat([]*requestKind{&k}, k.weight)
+		switch {
+		case !a.HotCalls && k.hot:
+			deck, hot = append(deck, weighted...), append(hot, &k)
+		case !a.HotCalls:
+			deck = append(deck, weighted...)
+		case k.hot:
+			hot = append(hot, weighted...)
+		}
+	}
+	return deck, hot
 }
 
 // deal draws from the deck without replacement, so that a short run sends every kind too.
@@ -257,7 +283,7 @@ func (a *Atomicity) Judge(h *History) *Verdict {
 	v := tally(h)
 	var requests []check.Request
 	var untried []string
-	for _, k := range requestKinds() {
+	for _, k := range a.kinds() {
 		sent, succeeded := false, false
 		for op := range h.of(k.name) {
 			requests = append(requests, requestOf(op, k.isolation))

@@ -94,9 +94,9 @@ func Portable() []Workload {
 		&List{}, &Lease{}, &Watch{}}
 }
 
-// Named returns the workload of a name.
+// Named returns the workload of a name: one of All, or hot-calls, which runs only on request.
 func Named(name string) (Workload, bool) {
-	for _, w := range All() {
+	for _, w := range append(All(), &Atomicity{HotCalls: true}) {
 		if w.Name() == name {
 			return w, true
 		}
