@@ -208,7 +208,8 @@ func (c *compiler) function(line int, method bool) *expr {
 // declaration overwrites the slot, so each iteration of a loop has its own variable.
 func (f *frame) newClosure(proto *prototype) *Function {
 	f.Allocate(closureBytes + valueBytes*len(proto.captures))
-	fn := &Function{proto: proto, upvalues: make([]*cell, len(proto.captures))}
+	fn := &f.functions.take(1)[0]
+	fn.proto, fn.upvalues = proto, f.upvalueLists.take(len(proto.captures))
 	for i, from := range proto.captures {
 		if !from.fromSlot {
 			fn.upvalues[i] = f.upvalues[from.index]
@@ -216,8 +217,8 @@ func (f *frame) newClosure(proto *prototype) *Function {
 		}
 		shared, ok := f.slots[from.index].(*cell)
 		if !ok {
-			shared = &cell{f.slots[from.index]}
-			f.slots[from.index] = shared
+			shared = &f.cells.take(1)[0]
+			shared.value, f.slots[from.index] = f.slots[from.index], shared
 		}
 		fn.upvalues[i] = shared
 	}

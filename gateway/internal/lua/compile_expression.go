@@ -49,7 +49,7 @@ func (list exprList) values(f *frame) []Value {
 	if len(list) == 1 && list[0].all != nil {
 		return list[0].all(f)
 	}
-	return list.appendValues(f, make([]Value, 0, len(list)))
+	return list.appendValues(f, f.temporary(len(list)))
 }
 
 func (list exprList) appendValues(f *frame, values []Value) []Value {
@@ -57,6 +57,9 @@ func (list exprList) appendValues(f *frame, values []Value) []Value {
 		if i == len(list)-1 && e.all != nil {
 			rest := e.all(f)
 			f.Step(len(rest) / 2)
+			if len(values)+len(rest) > cap(values) {
+				values = append(f.temporary(len(values)+len(rest)), values...)
+			}
 			return append(values, rest...)
 		}
 		values = append(values, e.eval(f))
@@ -78,7 +81,7 @@ func (call *callExpr) prepare(f *frame) (callee Value, args []Value) {
 	if call.method == nil {
 		return callee, call.args.values(f)
 	}
-	args = append(make([]Value, 0, 1+len(call.args)), callee)
+	args = append(f.temporary(1+len(call.args)), callee)
 	return f.index(call.site.position, callee, call.method, call.callee.variable), call.args.appendValues(f, args)
 }
 
@@ -174,7 +177,7 @@ func (c *compiler) binary(op string, left, right *expr) *expr {
 			v, w := a(f), b(f)
 			if x, ok := v.(Number); ok {
 				if y, ok := w.(Number); ok {
-					return operator.apply(x, y)
+					return boxed(operator.apply(x, y))
 				}
 			}
 			return f.coerced(p, operator, v, w, left.variable, right.variable)
@@ -190,7 +193,7 @@ func (c *compiler) concatenation(first *expr) *expr {
 	}
 	p := c.here()
 	return c.node(func(f *frame) Value {
-		values := make([]Value, 0, 4)
+		values := f.temporary(len(operands))
 		for _, e := range operands {
 			values = append(values, e.eval(f))
 		}

@@ -52,10 +52,12 @@ func (c *compiler) statements() statement {
 	c.level--
 	return func(f *frame) control {
 		f.Step(cost)
+		top := f.top
 		for _, run := range list {
 			if how := run(f); how != proceed {
 				return how
 			}
+			f.top = top
 		}
 		return proceed
 	}
@@ -129,7 +131,10 @@ func (c *compiler) loopCondition() func(*frame) bool {
 	cost := c.tokens - before
 	return func(f *frame) bool {
 		f.Step(cost)
-		return truthy(condition(f))
+		top := f.top
+		holds := truthy(condition(f))
+		f.top = top
+		return holds
 	}
 }
 
@@ -192,8 +197,8 @@ func (c *compiler) forLoop(line int) statement {
 	return func(f *frame) control {
 		values := start.values(f)
 		iterator, state, key := at(values, 0), at(values, 1), at(values, 2)
-		for {
-			values = f.call(iterator, []Value{state, key}, site)
+		for top := f.top; ; f.top = top {
+			values = f.call(iterator, f.Return(state, key), site)
 			if key = at(values, 0); key == nil {
 				return proceed
 			}
@@ -225,7 +230,7 @@ func (c *compiler) numericLoop(line int, name string) statement {
 		limit, step := numbers[1], numbers[2]
 		for i := numbers[0] - step + step; step > 0 && i <= limit || step <= 0 && i >= limit; i += step {
 			f.Step(2)
-			f.slots[slot] = i
+			f.slots[slot] = boxed(i)
 			if how := body(f); how != proceed {
 				return how.afterLoop()
 			}

@@ -48,8 +48,6 @@ func NewLibrary(functions map[string]Native) *Table {
 	return t
 }
 
-func one(v Value) []Value { return []Value{v} }
-
 // argError raises an error about the argument with index i.
 func (s *State) argError(i int, problem string) {
 	callee := s.caller(1).callee
@@ -122,24 +120,24 @@ func baseLibrary() *Table {
 		"assert": baseAssert, "error": baseError, "pcall": basePcall, "xpcall": baseXpcall, "select": baseSelect,
 		"getmetatable": baseGetmetatable, "setmetatable": baseSetmetatable, "tonumber": baseTonumber,
 		"unpack": baseUnpack, "loadstring": baseLoadstring,
-		"tostring": func(s *State, args []Value) []Value { return one(s.toString(s.anyArg(args, 0))) },
-		"type":     func(s *State, args []Value) []Value { return one(String(typeOf(s.anyArg(args, 0)))) },
-		"pairs":    func(s *State, args []Value) []Value { return []Value{next, s.tableArg(args), nil} },
-		"ipairs":   func(s *State, args []Value) []Value { return []Value{nextInList, s.tableArg(args), Number(0)} },
+		"tostring": func(s *State, args []Value) []Value { return s.Return(s.toString(s.anyArg(args, 0))) },
+		"type":     func(s *State, args []Value) []Value { return s.Return(String(typeOf(s.anyArg(args, 0)))) },
+		"pairs":    func(s *State, args []Value) []Value { return s.Return(next, s.tableArg(args), nil) },
+		"ipairs":   func(s *State, args []Value) []Value { return s.Return(nextInList, s.tableArg(args), Number(0)) },
 		"rawequal": func(s *State, args []Value) []Value {
 			s.scan(s.anyArg(args, 0))
-			return one(Bool(args[0] == s.anyArg(args, 1)))
+			return s.Return(Bool(args[0] == s.anyArg(args, 1)))
 		},
 		"rawget": func(s *State, args []Value) []Value {
 			s.scan(at(args, 1))
-			return one(s.tableArg(args).Get(s.anyArg(args, 1)))
+			return s.Return(s.tableArg(args).Get(s.anyArg(args, 1)))
 		},
 		"rawset": func(s *State, args []Value) []Value {
 			s.Set(s.tableArg(args), s.anyArg(args, 1), s.anyArg(args, 2))
 			return args[:1]
 		},
 		// Go collects the garbage.
-		"collectgarbage": func(*State, []Value) []Value { return one(Number(0)) },
+		"collectgarbage": func(s *State, _ []Value) []Value { return s.Return(Number(0)) },
 	})
 	t.Set(String("next"), next)
 	return t
@@ -168,7 +166,7 @@ func baseError(s *State, args []Value) []Value {
 
 // try calls a function, and returns true followed by its results, or the error that it has raised.
 func (s *State) try(callee Value, args []Value) (results []Value, raised *Error) {
-	raised = s.protect(func() { results = slices.Concat(one(Bool(true)), s.call(callee, args, callSite{})) })
+	raised = s.protect(func() { results = slices.Concat(s.Return(Bool(true)), s.call(callee, args, callSite{})) })
 	s.Step(len(results) / 2)
 	return results, raised
 }
@@ -191,7 +189,7 @@ func baseXpcall(s *State, args []Value) []Value {
 	if raised == nil {
 		return results
 	}
-	if results, raised = s.try(handler, one(raised.Value)); raised != nil {
+	if results, raised = s.try(handler, s.Return(raised.Value)); raised != nil {
 		return []Value{Bool(false), String("error in error handling")}
 	}
 	return []Value{Bool(false), at(results, 1)}
@@ -199,7 +197,7 @@ func baseXpcall(s *State, args []Value) []Value {
 
 func baseSelect(s *State, args []Value) []Value {
 	if text, ok := at(args, 0).(String); ok && strings.HasPrefix(string(text), "#") {
-		return one(Number(len(args) - 1))
+		return s.Return(Number(len(args) - 1))
 	}
 	i := s.intArg(args, 0)
 	if i < 0 {
@@ -214,16 +212,16 @@ func baseSelect(s *State, args []Value) []Value {
 func baseGetmetatable(s *State, args []Value) []Value {
 	switch v := s.anyArg(args, 0).(type) {
 	case String:
-		return one(s.library.stringMeta)
+		return s.Return(s.library.stringMeta)
 	case *Table:
 		if protected := metamethod(v, "__metatable"); protected != nil {
-			return one(protected)
+			return s.Return(protected)
 		}
 		if v.meta != nil {
-			return one(v.meta)
+			return s.Return(v.meta)
 		}
 	}
-	return one(nil)
+	return s.Return(nil)
 }
 
 func baseSetmetatable(s *State, args []Value) []Value {
@@ -253,9 +251,9 @@ func baseTonumber(s *State, args []Value) []Value {
 	base := s.optionalIntArg(args, 1, 10)
 	if base == 10 {
 		if n, ok := s.toNumber(s.anyArg(args, 0)); ok {
-			return one(n)
+			return s.Return(boxed(n))
 		}
-		return one(nil)
+		return s.Return(nil)
 	}
 	text := s.stringArg(args, 0)
 	if base < 2 || base > 36 {
@@ -269,11 +267,11 @@ func baseTonumber(s *State, args []Value) []Value {
 	n, err := strconv.ParseUint(strings.TrimPrefix(text, "+"), base, 64)
 	switch {
 	case err != nil && n != math.MaxUint64: // a number out of range saturates
-		return one(nil)
+		return s.Return(nil)
 	case negative:
 		n = -n
 	}
-	return one(Number(n))
+	return s.Return(Number(n))
 }
 
 func baseNext(s *State, args []Value) []Value {
@@ -286,17 +284,17 @@ func baseNext(s *State, args []Value) []Value {
 	}
 	for ; i < t.positions(); i++ {
 		if key, v := t.entryAt(i); v != nil {
-			return []Value{key, v}
+			return s.Return(key, v)
 		}
 		s.Step(1)
 	}
-	return one(nil)
+	return s.Return(nil)
 }
 
 func baseNextInList(s *State, args []Value) []Value {
 	i := s.intArg(args, 1) + 1
 	if v := s.tableArg(args).At(i); v != nil {
-		return []Value{Number(i), v}
+		return s.Return(Integer(i), v)
 	}
 	return nil
 }
@@ -309,7 +307,7 @@ func baseUnpack(s *State, args []Value) []Value {
 		s.Errorf("too many results to unpack")
 	}
 	s.Step(n)
-	values := make([]Value, n)
+	values := s.temporary(n)[:n]
 	for i := range values {
 		values[i] = t.At(first + i)
 	}
@@ -338,5 +336,5 @@ func baseLoadstring(s *State, args []Value) []Value {
 	if err != nil {
 		return []Value{nil, String(err.Error())}
 	}
-	return one(p.main)
+	return s.Return(p.main)
 }

@@ -163,7 +163,7 @@ func jsonDecode(s *State, args []Value) []Value {
 	v := d.decode(1)
 	d.advance()
 	d.expect("T_END", "the end")
-	return one(v)
+	return s.Return(v)
 }
 
 func (d *jsonDecoder) expect(kind, what string) {

@@ -27,7 +27,7 @@ func mathLibrary() *Table {
 			return []Value{Number(fraction), Number(exponent)}
 		},
 		"ldexp": func(s *State, args []Value) []Value {
-			return one(Number(math.Ldexp(s.numberArg(args, 0), s.intArg(args, 1))))
+			return s.Return(Number(math.Ldexp(s.numberArg(args, 0), s.intArg(args, 1))))
 		},
 	}
 	for name, f := range map[string]func(float64) float64{
@@ -37,12 +37,12 @@ func mathLibrary() *Table {
 		"deg": func(x float64) float64 { return x / (math.Pi / 180) },
 		"rad": func(x float64) float64 { return x * (math.Pi / 180) },
 	} {
-		functions[name] = func(s *State, args []Value) []Value { return one(Number(f(s.numberArg(args, 0)))) }
+		functions[name] = func(s *State, args []Value) []Value { return s.Return(Number(f(s.numberArg(args, 0)))) }
 	}
 	for name, f := range map[string]func(a, b float64) float64{"pow": math.Pow, "fmod": math.Mod, "mod": math.Mod, "atan2": math.Atan2} {
 		functions[name] = func(s *State, args []Value) []Value {
 			s.Step(formatSteps)
-			return one(Number(f(s.numberArg(args, 0), s.numberArg(args, 1))))
+			return s.Return(Number(f(s.numberArg(args, 0), s.numberArg(args, 1))))
 		}
 	}
 	t := NewLibrary(functions)
@@ -68,7 +68,7 @@ func extreme(beats func(a, b float64) bool) Native {
 				best = n
 			}
 		}
-		return one(Number(best))
+		return s.Return(Number(best))
 	}
 }
 
@@ -81,7 +81,7 @@ func mathRandom(s *State, args []Value) []Value {
 	low := 1
 	switch len(args) {
 	case 0:
-		return one(Number(r))
+		return s.Return(Number(r))
 	case 1:
 	case 2:
 		low = s.intArg(args, 0)
@@ -92,13 +92,13 @@ func mathRandom(s *State, args []Value) []Value {
 	if low > high {
 		s.argError(len(args)-1, "interval is empty")
 	}
-	return one(Number(math.Floor(r*float64(high-low+1)) + float64(low)))
+	return s.Return(Number(math.Floor(r*float64(high-low+1)) + float64(low)))
 }
 
 // bitLibrary is LuaBitOp: operations on 32 bits, with signed results.
 func bitLibrary() *Table {
 	unary := func(f func(uint32) uint32) Native {
-		return func(s *State, args []Value) []Value { return one(Number(int32(f(s.bitsArg(args, 0))))) }
+		return func(s *State, args []Value) []Value { return s.Return(Number(int32(f(s.bitsArg(args, 0))))) }
 	}
 	fold := func(f func(a, b uint32) uint32) Native {
 		return func(s *State, args []Value) []Value {
@@ -106,12 +106,12 @@ func bitLibrary() *Table {
 			for i := len(args) - 1; i > 0; i-- {
 				result = f(result, s.bitsArg(args, i))
 			}
-			return one(Number(int32(result)))
+			return s.Return(Number(int32(result)))
 		}
 	}
 	shift := func(f func(a uint32, n int) uint32) Native {
 		return func(s *State, args []Value) []Value {
-			return one(Number(int32(f(s.bitsArg(args, 0), int(s.bitsArg(args, 1)&31)))))
+			return s.Return(Number(int32(f(s.bitsArg(args, 0), int(s.bitsArg(args, 1)&31)))))
 		}
 	}
 	return NewLibrary(map[string]Native{
@@ -142,5 +142,5 @@ func bitTohex(s *State, args []Value) []Value {
 			digits, format = -digits, "%08X"
 		}
 	}
-	return one(String(fmt.Sprintf(format, n)[8-min(digits, 8):]))
+	return s.Return(String(fmt.Sprintf(format, n)[8-min(digits, 8):]))
 }

@@ -136,7 +136,7 @@ func (s *State) unpackFrom(input string, offset, limit int) []Value {
 	case offset > len(input):
 		s.Errorf("Start offset %d greater than input length %d.", offset, len(input))
 	}
-	u, results := unpacker{s, input[offset:]}, one(Number(-1))
+	u, results := unpacker{s, input[offset:]}, s.Return(Number(-1))
 	for u.rest != "" && len(results) <= limit {
 		if len(results) >= maxResults {
 			s.Errorf("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)")
@@ -188,7 +188,7 @@ func (u *unpacker) value(depth int) Value {
 	}
 	switch tag := u.integer(1); {
 	case tag < 0x80, tag >= 0xe0:
-		return Number(int8(tag))
+		return Integer(int(int8(tag)))
 	case tag < 0x90:
 		return u.table(tag&0x0f, true, depth)
 	case tag < 0xa0:
@@ -220,7 +220,7 @@ func (u *unpacker) value(depth int) Value {
 func (u *unpacker) table(n uint64, isMap bool, depth int) *Table {
 	t := u.s.NewTable()
 	for i := range n {
-		key := Value(Number(i + 1))
+		key := Integer(int64(i + 1))
 		if isMap {
 			key = u.value(depth + 1)
 		}

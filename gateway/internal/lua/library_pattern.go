@@ -344,14 +344,14 @@ func stringFind(s *State, args []Value) []Value {
 		i := strings.Index(m.text[from:], m.pattern)
 		if i < 0 {
 			s.Step((len(m.text) - from) / 8)
-			return one(nil)
+			return s.Return(nil)
 		}
 		s.Step(i / 8)
 		return []Value{Number(from + i + 1), Number(from + i + len(m.pattern))}
 	}
 	start, end := m.search(from, m.cutAnchor())
 	if end == noMatch {
-		return one(nil)
+		return s.Return(nil)
 	}
 	results := []Value{Number(start + 1), Number(end)}
 	if len(m.captures) > 0 {
@@ -364,7 +364,7 @@ func stringMatch(s *State, args []Value) []Value {
 	m := s.newMatcher(args)
 	start, end := m.search(m.startArg(args), m.cutAnchor())
 	if end == noMatch {
-		return one(nil)
+		return s.Return(nil)
 	}
 	return m.allCaptures(start, end)
 }
@@ -372,7 +372,7 @@ func stringMatch(s *State, args []Value) []Value {
 func stringGmatch(s *State, args []Value) []Value {
 	m, from := s.newMatcher(args), 0
 	s.Allocate(closureBytes + maxCaptures*stringBytes)
-	return one(NewFunction(func(*State, []Value) []Value {
+	return s.Return(NewFunction(func(*State, []Value) []Value {
 		m.depth = 0 // an earlier call may have ended with an error
 		start, end := m.search(from, false)
 		if end == noMatch {

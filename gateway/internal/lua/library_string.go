@@ -12,9 +12,9 @@ func stringLibrary() *Table {
 	return NewLibrary(map[string]Native{
 		"byte": stringByte, "char": stringChar, "rep": stringRep, "format": stringFormat,
 		"find": stringFind, "match": stringMatch, "gmatch": stringGmatch, "gfind": stringGmatch, "gsub": stringGsub,
-		"len": func(s *State, args []Value) []Value { return one(Number(len(s.stringArg(args, 0)))) },
+		"len": func(s *State, args []Value) []Value { return s.Return(Number(len(s.stringArg(args, 0)))) },
 		"sub": func(s *State, args []Value) []Value {
-			return one(String(substring(s.stringArg(args, 0), s.intArg(args, 1), s.optionalIntArg(args, 2, -1))))
+			return s.Return(String(substring(s.stringArg(args, 0), s.intArg(args, 1), s.optionalIntArg(args, 2, -1))))
 		},
 		"reverse": transform(slices.Reverse[[]byte]),
 		"lower":   transform(func(b []byte) { flipCase(b, isUpper) }),
@@ -85,7 +85,7 @@ func stringChar(s *State, args []Value) []Value {
 func stringRep(s *State, args []Value) []Value {
 	text, n := s.stringArg(args, 0), max(s.intArg(args, 1), 0)
 	s.Allocate(len(text) * n)
-	return one(String(strings.Repeat(text, n)))
+	return s.Return(String(strings.Repeat(text, n)))
 }
 
 // formatSpec is a conversion of string.format.

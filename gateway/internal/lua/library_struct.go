@@ -183,5 +183,5 @@ func structSize(s *State, args []Value) []Value {
 		}
 		size += item.padding(size) + item.size
 	}
-	return one(Number(size))
+	return s.Return(Number(size))
 }

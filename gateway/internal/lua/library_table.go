@@ -4,7 +4,7 @@ func tableLibrary() *Table {
 	return NewLibrary(map[string]Native{
 		"concat": tableConcat, "insert": tableInsert, "remove": tableRemove, "sort": tableSort, "maxn": tableMaxn,
 		"foreach": tableForeach, "foreachi": tableForeachi,
-		"getn": func(s *State, args []Value) []Value { return one(Number(s.tableArg(args).length())) },
+		"getn": func(s *State, args []Value) []Value { return s.Return(Number(s.tableArg(args).length())) },
 	})
 }
 
@@ -63,7 +63,7 @@ func tableRemove(s *State, args []Value) []Value {
 	removed := t.list[i-1]
 	copy(t.list[i-1:], t.list[i:last])
 	t.list[last-1] = nil
-	return one(removed)
+	return s.Return(removed)
 }
 
 func tableMaxn(s *State, args []Value) []Value {
@@ -73,7 +73,7 @@ func tableMaxn(s *State, args []Value) []Value {
 			largest = max(largest, n)
 		}
 	}
-	return one(largest)
+	return s.Return(largest)
 }
 
 func (s *State) functionArg(args []Value, i int) *Function {
@@ -88,7 +88,7 @@ func tableForeach(s *State, args []Value) []Value {
 	t, visit := s.tableArg(args), s.functionArg(args, 1)
 	for key, v := range s.Pairs(t) {
 		if result := s.callFirst(visit, key, v); result != nil {
-			return one(result)
+			return s.Return(result)
 		}
 	}
 	return nil
@@ -98,7 +98,7 @@ func tableForeachi(s *State, args []Value) []Value {
 	t, visit := s.tableArg(args), s.functionArg(args, 1)
 	for i := range t.length() {
 		if result := s.callFirst(visit, Number(i+1), t.At(i+1)); result != nil {
-			return one(result)
+			return s.Return(result)
 		}
 	}
 	return nil

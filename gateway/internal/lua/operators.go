@@ -167,7 +167,7 @@ func (s *State) coerced(p position, op arithmetic, a, b Value, fromA, fromB vari
 	x, okA := s.toNumber(a)
 	y, okB := s.toNumber(b)
 	if okA && okB {
-		return op.apply(x, y)
+		return boxed(op.apply(x, y))
 	}
 	result, ok := s.callMetamethod(p, op.event, a, b)
 	if !ok {
@@ -270,9 +270,9 @@ func (s *State) less(p position, a, b Value, orEqual bool) bool {
 func (s *State) length(p position, v Value, from variable) Value {
 	switch v := v.(type) {
 	case String:
-		return Number(len(v))
+		return Integer(len(v))
 	case *Table:
-		return Number(v.length())
+		return Integer(v.length())
 	}
 	s.typeError(p, "get length of", v, from)
 	return nil

@@ -85,6 +85,14 @@ type State struct {
 	json    *jsonSettings   // nil until the run has changed one
 	growing *growingStrings // nil until the run has joined a long string
 
+	memory *runMemory
+	// top is the used part of its values. peak and deepest are the most values and frames that have been used.
+	top, peak, deepest int
+	// Libraries such as BullMQ define dozens of local functions in each run.
+	functions    slab[Function]
+	cells        slab[cell]
+	upvalueLists slab[*cell]
+
 	reserve    func(bytes int) error
 	unreserved int // of Limits.Bytes, what is not in left yet
 	yield      func() error
@@ -126,7 +134,9 @@ type frame struct {
 // subject to the same limits. The error is an *[Error], [ErrSteps], [ErrMemory] or the argument of
 // [State.Abort].
 func (p *Program) Run(c Config, use func(*State, Value)) (err error) {
-	s := &State{left: c.Limits, globals: c.Globals, library: standardLibrary(), calls: make([]callSite, 0, 4)}
+	s := &State{left: c.Limits, globals: c.Globals, library: standardLibrary(), memory: runMemories.Get().(*runMemory)}
+	s.calls = s.memory.sites[:0]
+	defer s.release()
 	if s.reserve = c.Reserve; s.reserve != nil && c.Bytes > reserveBytes {
 		s.left.Bytes, s.unreserved = reserveBytes, c.Bytes-reserveBytes
 	}
@@ -249,7 +259,10 @@ func (s *State) Call(fn *Function, args ...Value) Value { return s.callFirst(fn,
 
 // callFirst calls a function on behalf of a library or an operator, and returns its first result.
 func (s *State) callFirst(callee Value, args ...Value) Value {
-	return at(s.call(callee, args, callSite{}), 0)
+	top := s.top
+	result := at(s.call(callee, s.Return(args...), callSite{}), 0)
+	s.top = top
+	return result
 }
 
 // call calls a function or a table with __call. The caller must not modify the results.
@@ -289,7 +302,9 @@ func (s *State) growStack(size int, p position) {
 func (s *State) newFrame(fn *Function, args []Value) *frame {
 	p := fn.proto
 	s.Step(p.slots / 4)
-	f := &frame{State: s, slots: make([]Value, p.slots), upvalues: fn.upvalues}
+	f := s.unusedFrame()
+	*f = frame{State: s, slots: s.temporary(p.slots)[:p.slots], upvalues: fn.upvalues}
+	clear(f.slots)
 	n := copy(f.slots[:p.parameters], args)
 	if p.variadic {
 		f.varargs = args[n:]
@@ -340,5 +355,5 @@ func (b *builder) addByte(c byte) {
 // result returns the string as the only result of a function.
 func (b *builder) result() []Value {
 	b.s.Step(len(b.bytes) / 4)
-	return []Value{String(b.bytes)}
+	return b.s.Return(String(b.bytes))
 }

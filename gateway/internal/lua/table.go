@@ -53,6 +53,15 @@ func (t *Table) At(i int) Value {
 	return t.Get(Number(i))
 }
 
+// SetAt is [Table.Set] for an integer key.
+func (t *Table) SetAt(i int, v Value) {
+	if i >= 1 && i <= len(t.list) {
+		t.list[i-1] = v
+	} else {
+		t.Set(Integer(i), v)
+	}
+}
+
 // listIndex returns the position that a key would have in a list, or a negative number.
 func listIndex(key Value) int {
 	if n, ok := key.(Number); ok && n >= 1 && n < 1<<31 && n == Number(int(n)) {
@@ -152,7 +161,7 @@ func (t *Table) positions() int { return len(t.list) + len(t.fields) }
 // entryAt returns the key and value at a position of the traversal. The value is nil if it is empty.
 func (t *Table) entryAt(i int) (key, v Value) {
 	if i < len(t.list) {
-		return Number(i + 1), t.list[i]
+		return Integer(i + 1), t.list[i]
 	}
 	f := t.fields[i-len(t.list)]
 	return f.key, f.value

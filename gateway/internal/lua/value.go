@@ -28,7 +28,7 @@ type Function struct {
 	upvalues []*cell
 }
 
-// Native is a function that scripts can call. It must not modify args, but may return a part of it.
+// Native is a function that scripts can call. It must neither modify nor keep args, but may return a part of it.
 type Native func(s *State, args []Value) []Value
 
 // NewFunction returns f as a value.
@@ -100,21 +100,48 @@ func Describe(v Value) string {
 
 // Format returns n with at most the given number of significant digits, like C's %g.
 func (n Number) Format(digits int) string {
-	f := float64(n)
-	switch {
+	var room [32]byte
+	return string(n.Append(room[:0], digits))
+}
+
+// Append appends what [Number.Format] returns.
+func (n Number) Append(dst []byte, digits int) []byte {
+	switch f := float64(n); {
 	case f != 0 && math.Abs(f) < 1e14 && f == math.Trunc(f) && digits >= 14:
-		return strconv.FormatInt(int64(f), 10)
+		return strconv.AppendInt(dst, int64(f), 10)
 	case isFinite(f):
-		return strconv.FormatFloat(f, 'g', digits, 64)
+		return strconv.AppendFloat(dst, f, 'g', digits, 64)
+	case math.Signbit(f):
+		dst = append(dst, '-')
 	}
-	text := "inf"
-	if math.IsNaN(f) {
-		text = "nan"
+	if math.IsNaN(float64(n)) {
+		return append(dst, "nan"...)
 	}
-	if math.Signbit(f) {
-		return "-" + text
+	return append(dst, "inf"...)
+}
+
+// smallIntegers are boxed once, because converting a Number to a Value allocates.
+var smallIntegers = func() (values [256]Value) {
+	for i := range values {
+		values[i] = Number(i)
 	}
-	return text
+	return values
+}()
+
+// Integer returns n as a value.
+func Integer[T int | int64](n T) Value {
+	if n >= 0 && n < T(len(smallIntegers)) {
+		return smallIntegers[n]
+	}
+	return Number(n)
+}
+
+// boxed returns n as a value.
+func boxed(n Number) Value {
+	if n >= 1 && n < Number(len(smallIntegers)) && n == Number(int(n)) {
+		return smallIntegers[int(n)]
+	}
+	return n
 }
 
 // Int truncates n. A number out of range becomes the smallest integer on every architecture, as it
