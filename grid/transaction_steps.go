@@ -1,11 +1,13 @@
 package grid
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // A port commits the transactions of a pipeline together, as the steps of one transaction: see hosting.PortTxn.
@@ -27,15 +29,38 @@ type stepSource struct {
 	parent *gridSource
 	number int
 	added  int // the operations that its commit has added to the parent's
+	stepMemory
+}
+
+// stepMemory is reused by the steps of a transaction. Their parent copies what it keeps.
+type stepMemory struct {
+	entries []txEntry
+	ops     []space.Op
+	byPart  []cluster.TxnPart
+	list    []*cluster.TxnPart
+}
+
+// begin makes s the source of its parent's step with the given number.
+func (s *stepSource) begin(parent *gridSource, number int) {
+	m := s.stepMemory
+	if used := len(s.tx.order); used > len(m.entries) {
+		m.entries = make([]txEntry, used)
+	} else {
+		clear(m.entries[:used])
+	}
+	order := s.tx.order[:0]
+	*s = stepSource{parent: parent, number: number, stepMemory: m}
+	s.gridSource = gridSource{g: parent.g, queue: parent.queue.Nested(), port: parent.port, unversioned: true}
+	s.tx = Tx{ctx: parent.tx.ctx, source: s, spare: m.entries, order: order}
 }
 
 // runSteps is a transaction's function that calls f for each step.
 func (s *gridSource) runSteps(f func(tx *Tx) error) error {
 	s.steps = txqueue.NewMergedCommit()
+	step := &stepSource{}
 	for n, writes := 0, 0; n < s.port.Steps && len(s.tx.order)+writes < maxStepOps && s.tx.bytes < maxStepBytes; n++ {
 		s.port.Step = n
-		step := &stepSource{gridSource: gridSource{g: s.g, queue: s.queue.Nested(), port: s.port, unversioned: true}, parent: s, number: n}
-		step.tx = Tx{ctx: s.tx.ctx, source: step}
+		step.begin(s, n)
 		err := f(&step.tx)
 		s.noteContention(step)
 		switch {
@@ -112,17 +137,41 @@ func (s *stepSource) commit(writes bool) error {
 		}
 		to.entry, to.present, to.written, to.elements = x.entry, x.present, true, x.elements
 	}
-	parts, _ := s.parts(true)
-	list := make([]*cluster.TxnPart, 0, len(parts))
+	parts := s.writesByPartition()
 	for _, p := range parts {
-		p.Ops = slices.DeleteFunc(p.Ops, func(o space.Op) bool { return !opWrites(o) }) // the parent has the checks
 		for i := range p.Ops {
 			s.parent.tx.bytes += len(p.Ops[i].Value) + len(p.Ops[i].Place.History)
 		}
-		list, s.added = append(list, p), s.added+len(p.Ops)+1
+		s.added += len(p.Ops) + 1
 	}
-	s.parent.steps.Add(s.number, list)
+	s.parent.steps.Add(s.number, parts)
 	return nil
+}
+
+// writesByPartition returns the writes of the step, which are valid until the next one. It reorders the step's entries.
+func (s *stepSource) writesByPartition() []*cluster.TxnPart {
+	label, placed := hosting.OptionsOf(s.tx.ctx).Labeler, s.tx.completePlaces()
+	slices.SortStableFunc(s.tx.order, func(a, b *txEntry) int { return cmp.Compare(a.partition, b.partition) })
+	s.ops, s.byPart, s.list = s.ops[:0], s.byPart[:0], s.list[:0]
+	start := 0 // of the last part
+	for _, x := range s.tx.order {
+		first := len(s.ops)
+		if s.ops = x.appendWrite(s.ops, true); len(s.ops) == first {
+			continue
+		}
+		x.setPlace(s.ops[first:], placed)
+		for i := first; label != nil && i < len(s.ops); i++ {
+			s.ops[i].Label = label(s.ops[i].Space, s.ops[i].Key)
+		}
+		if len(s.byPart) == 0 || s.byPart[len(s.byPart)-1].Partition != x.partition {
+			s.byPart, start = append(s.byPart, cluster.TxnPart{Partition: x.partition}), first
+		}
+		s.byPart[len(s.byPart)-1].Ops = s.ops[start:]
+	}
+	for i := range s.byPart {
+		s.list = append(s.list, &s.byPart[i])
+	}
+	return s.list
 }
 
 // partsOfSteps is parts for a transaction that has run in steps.

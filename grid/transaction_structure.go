@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -20,6 +21,9 @@ import (
 //
 // If the structure is new or this process has a replica of it, the requests run on an O(1) copy. Otherwise each goes to
 // the leader as a query, together with the writes before it.
+
+// requestCoders saves an allocation for each request that a transaction decodes.
+var requestCoders = sync.Pool{New: func() any { return new(structure.Coder) }}
 
 // txElements is what a transaction has done with the structure under one key.
 type txElements struct {
@@ -51,7 +55,12 @@ func (tx *Tx) Do(spaceName string, op space.Op) (space.Result, error) {
 		return space.Result{}, &space.Error{Code: space.CodeInvalid, Detail: "Tx.Do takes only operations on structures", Hint: "use Read, Write or Change"}
 	}
 	op.Value = bytes.Clone(op.Value) // the commit and the copy's edits keep it
-	req, err := structure.Decode(op.Value)
+	coder := requestCoders.Get().(*structure.Coder)
+	defer func() {
+		coder.Reset()
+		requestCoders.Put(coder)
+	}()
+	req, err := coder.Decode(op.Value)
 	if err != nil {
 		return space.Result{}, (&space.Command{Ops: []space.Op{op}}).Validate()
 	}
