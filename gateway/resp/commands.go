@@ -87,6 +87,7 @@ type Commands struct {
 	meters   opMeters
 	scripts  scriptCache
 	buffers  sync.Pool // of *pipelineBuffer
+	overlays sync.Pool // of *txnOverlay
 	// scriptsEvicted logs the first eviction of a loaded script.
 	scriptsEvicted sync.Once
 	// scriptTimeout is scriptTime, except in tests, whose results must not depend on the speed of the machine.

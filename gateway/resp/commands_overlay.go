@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -40,17 +42,14 @@ var (
 // txnOverlay holds the uncommitted state of the entries that a transaction touches. It replaces the
 // batch of a connState, and applies each operation immediately.
 type txnOverlay struct {
-	cs      *connState
-	tx      *grid.Tx // supplies the entries, and collects their changes for the commit
-	scratch *space.Partition
+	overlayMemory
+	cs *connState
+	tx *grid.Tx // supplies the entries, and collects their changes for the commit
 
-	defs    map[space.ID]*space.Definition
-	copies  map[entryKey]*entryCopy
-	order   []*entryCopy // in order of first access, until finish
-	results []opOutcome
-	writes  uint32 // operations that have written or removed an entry
+	writes uint32 // operations that have written or removed an entry
 	// failed is the error that prevents the overlay from committing, such as a failed read.
-	failed error
+	failed   error
+	declined declinedOps
 	// errorReplies are the error replies so far. They are counted only if the transaction commits.
 	errorReplies []string
 	// messages are published once, in order, if the transaction commits.
@@ -99,16 +98,6 @@ type opOutcome struct {
 
 var _ opBatch = (*txnOverlay)(nil)
 
-func newTxnOverlay(cs *connState, tx *grid.Tx) *txnOverlay {
-	// Only the resulting entries are sent to the grid, so the grid's level does not matter.
-	pages, level := space.New(0, space.History{1}), space.LevelCommand(space.NewestLevel)
-	pages.Apply(overlayClock, &level)
-	return &txnOverlay{
-		cs: cs, tx: tx, scratch: pages,
-		defs: map[space.ID]*space.Definition{}, copies: map[entryKey]*entryCopy{},
-	}
-}
-
 // now returns the wall time. It stands still during an attempt of a transaction.
 func (cs *connState) now() time.Time {
 	if cs.overlay == nil {
@@ -129,7 +118,24 @@ func (ov *txnOverlay) Do(op space.Op) int {
 
 // Get implements opBatch.
 func (ov *txnOverlay) Get(id space.ID, key []byte) int {
-	return ov.Do(space.Op{Code: space.OpRead, Space: id, Key: key})
+	r, err := ov.read(id, key)
+	ov.results = append(ov.results, opOutcome{r, err})
+	return len(ov.results) - 1
+}
+
+// read is a faster form of execute for an OpRead without conditions.
+func (ov *txnOverlay) read(id space.ID, key []byte) (space.Result, error) {
+	c := ov.prepare(id, key, false)
+	if ov.failed != nil {
+		return space.Result{}, ov.failed
+	}
+	ov.writeBackBits(c)
+	e, code := ov.scratch.Get(id, key)
+	if code != space.OK {
+		return space.Result{Code: code}, code.Err()
+	}
+	e.Kind = cmp.Or(c.structure, e.Kind)
+	return space.Result{Version: e.Version, Entries: []space.Entry{e}}, nil
 }
 
 // Refuse implements opBatch.
@@ -161,32 +167,41 @@ func (ov *txnOverlay) Reset() {
 	ov.results = ov.results[:0]
 }
 
-func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
+// prepare returns the copy of an entry, which it loads on first use. A blind write does not depend on the old entry, so
+// that needs no read, and gets nil. The caller must check ov.failed.
+func (ov *txnOverlay) prepare(id space.ID, key []byte, blind bool) *entryCopy {
 	if ov.failed == nil {
-		ov.failed = ov.define(op.Space)
+		ov.failed = ov.define(id)
 	}
-	at := entryKey{op.Space, string(op.Key)}
-	// A blind write does not depend on the old entry, so it needs no read.
-	blind := op.Code == space.OpWrite && op.Mode == space.ModeUpsert && op.Match == 0 && op.Flags == 0
-	if ov.failed == nil && ov.copies[at] == nil && !blind {
-		_, ov.failed = ov.copy(at)
+	c := ov.copies[entryKey{id, string(key)}]
+	switch {
+	case ov.failed != nil, c != nil:
+	case blind:
+		ov.removeLeftover(id, key)
+	default:
+		c, ov.failed = ov.copy(id, key)
 	}
+	return c
+}
+
+func (ov *txnOverlay) execute(op space.Op) (space.Result, error) {
+	c := ov.prepare(op.Space, op.Key, op.Code == space.OpWrite && op.Mode == space.ModeUpsert && op.Match == 0 && op.Flags == 0)
 	if ov.failed != nil {
 		return space.Result{}, ov.failed
 	}
 	if err := declared.Conform(ov.defs[op.Space], &op); err != nil {
 		return space.Result{Code: space.CodeInvalid}, err
 	}
-	if r, ok := ov.copies[at].changeBits(&op); ok {
+	if r, ok := c.changeBits(&op); ok {
 		return r, nil
 	}
-	ov.writeBackBits(ov.copies[at])
+	ov.writeBackBits(c)
 	last := ov.scratch.Changelog().Last()
-	r, err := ov.executeAny(ov.copies[at], op)
-	if err == nil && ov.copies[at] == nil {
-		ov.add(at, &entryCopy{})
+	r, err := ov.executeAny(c, op)
+	if err == nil && c == nil {
+		c = ov.add(op.Space, op.Key)
 	}
-	if c := ov.copies[at]; c != nil {
+	if c != nil {
 		e, code := ov.scratch.Get(c.space, c.key)
 		peak := max(c.peak, len(e.Value))
 		ov.grown, c.peak = ov.grown+peak-c.peak, peak
@@ -216,13 +231,14 @@ func (ov *txnOverlay) apply(op space.Op) space.Result {
 	if log := ov.scratch.Changelog(); log.Bytes() > overlayLogBytes {
 		trim := space.TrimCommand(space.Trim{Floor: log.Last()})
 		ov.scratch.Apply(overlayClock, &trim)
+		ov.trimmed = true
 	}
-	ops, results := []space.Op{op}, make([]space.Result, 1)
-	if ov.scratch.Direct(overlayClock, ops, results) {
-		return results[0]
+	ov.op[0], ov.result[0] = op, space.Result{}
+	if ov.scratch.Direct(overlayClock, ov.op[:], ov.result[:]) {
+		return ov.result[0]
 	}
 	// The operation is invalid. Send it through the command decoder to get the reason.
-	c := space.Command{Independent: true, Ops: ops}
+	c := space.Command{Independent: true, Ops: ov.op[:]}
 	reply, err := space.DecodeReply(ov.scratch.ApplyBytes(overlayClock, c.Append(nil)))
 	if err != nil {
 		panic("resp: the reply to an operation of a draft does not decode: " + err.Error())
@@ -242,34 +258,56 @@ func (ov *txnOverlay) define(id space.ID) error {
 	if db < 0 {
 		panic("resp: a draft is to change a space of no database")
 	}
-	name := databaseName(db)
-	def, err := ov.cs.commands.grid.Describe(ov.cs.ctx, name)
-	if err := cmp.Or(err, def.CheckMode(aTransaction)); err != nil {
+	def, err := ov.cs.definitionOf(db)
+	if err != nil {
 		return err
 	}
-	// Copy the settings that validate writes, and omit costly ones such as indexes.
-	c := space.DefineCommand(&space.Definition{ID: id, Name: name, Shape: def.Shape, Key: def.Key, Lease: def.Lease, Routing: def.Routing})
-	if reply, err := space.DecodeReply(ov.scratch.Apply(overlayClock, &c)); err != nil || reply.Err() != nil {
-		return errors.Join(err, reply.Err())
+	if err := def.CheckMode(aTransaction); err != nil {
+		return err
 	}
-	ov.defs[id] = &def
+	if !ov.scratch.Has(id) {
+		// Copy the settings that validate writes, and omit costly ones such as indexes.
+		c := space.DefineCommand(&space.Definition{ID: id, Name: def.Name, Shape: def.Shape, Key: def.Key, Lease: def.Lease, Routing: def.Routing})
+		if reply, err := space.DecodeReply(ov.scratch.Apply(overlayClock, &c)); err != nil || reply.Err() != nil {
+			return errors.Join(err, reply.Err())
+		}
+	}
+	ov.defs[id] = def
 	return nil
 }
 
-func (ov *txnOverlay) add(at entryKey, c *entryCopy) {
-	c.name, c.space, c.key = ov.defs[at.space].Name, at.space, []byte(at.key)
-	ov.copies[at] = c
+// definitionOf returns the definition of a database, which the caller must not modify.
+func (cs *connState) definitionOf(db int) (*space.Definition, error) {
+	g, name := cs.commands.grid, databaseName(db)
+	if def, ok := engine.Router(g).State().Space(name); ok && cs.commands.gate == nil && g.Node() != nil {
+		return def, nil // without the copy and the check of rights that Describe makes
+	}
+	def, err := g.Describe(cs.ctx, name)
+	return &def, err
+}
+
+// add begins to track an entry.
+func (ov *txnOverlay) add(id space.ID, key []byte) (c *entryCopy) {
+	if n := len(ov.spare); n > 0 {
+		c, ov.spare = ov.spare[n-1], ov.spare[:n-1]
+	} else {
+		c = &entryCopy{}
+	}
+	c.name, c.space, c.key = ov.defs[id].Name, id, bytes.Clone(key)
+	ov.copies[entryKey{id, string(key)}] = c
 	ov.order = append(ov.order, c)
+	return c
 }
 
 // copy loads an entry from the transaction into the overlay.
-func (ov *txnOverlay) copy(at entryKey) (*entryCopy, error) {
+func (ov *txnOverlay) copy(id space.ID, key []byte) (*entryCopy, error) {
 	defer ov.noteWait(time.Now())
-	c := &entryCopy{wasRead: true}
-	ov.add(at, c)
+	c := ov.add(id, key)
+	c.wasRead = true
 	found, err := ov.tx.Read(c.name, c.key)
 	switch {
 	case isNotFound(err):
+		ov.removeLeftover(id, c.key)
 		return c, nil
 	case err != nil:
 		return c, err
@@ -312,10 +350,9 @@ func (ov *txnOverlay) checkWatch(w watchedKey) error {
 	case err != nil:
 		return err
 	}
-	at := entryKey{id, string(w.key)}
-	c := ov.copies[at]
+	c := ov.copies[entryKey{id, string(w.key)}]
 	if c == nil {
-		if c, err = ov.copy(at); err != nil {
+		if c, err = ov.copy(id, w.key); err != nil {
 			return err
 		}
 	}

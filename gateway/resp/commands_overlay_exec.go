@@ -164,14 +164,21 @@ func (cs *connState) buildOverlay(tx *grid.Tx, commands []Command, watches []wat
 	if cs.beginAttempt(); !cs.followsUncommitted {
 		cs.functions = functionView{}
 	}
-	x := newTxnOverlay(cs, tx)
+	x := cs.acquireOverlay(tx)
+	replies, err := cs.fillOverlay(x, commands, watches)
+	x.release() // not after a panic, which may have left it in any state
+	return replies, err
+}
+
+// fillOverlay is buildOverlay for a given overlay.
+func (cs *connState) fillOverlay(x *txnOverlay, commands []Command, watches []watchedKey) (*txnReplies, error) {
 	for _, w := range watches {
 		if err := x.checkWatch(w); err != nil {
 			return nil, err
 		}
 	}
-	replies := &txnReplies{}
-	w := NewWriter(replies)
+	replies, w := &txnReplies{}, &x.writer
+	protocol.Reuse(w, replies)
 	w.SetProto(cs.out.Proto())
 	defer func(before lookupCounts) { // only the attempt that commits counts
 		replies.lookups, cs.lookups.lookupCounts = cs.lookups.lookupCounts, before
@@ -184,7 +191,7 @@ func (cs *connState) buildOverlay(tx *grid.Tx, commands []Command, watches []wat
 		cs.out, cs.batch, cs.overlay, cs.declined = out, batch, nil, nil
 		cs.session.Select(db)
 	}(cs.out, cs.batch, cs.session.DB())
-	cs.out, cs.batch, cs.overlay, cs.declined = w, x, x, &declinedOps{}
+	cs.out, cs.batch, cs.overlay, cs.declined = w, x, x, &x.declined
 	for _, c := range commands {
 		cs.runOnOverlay(c)
 		if err := cmp.Or(x.failed, cs.declined.outage, w.Flush()); err != nil {

@@ -1,6 +1,8 @@
 package resp
 
 import (
+	"hash/maphash"
+
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -14,10 +16,10 @@ const maxPrefetch = 256
 // portTxn describes a transaction to the grid, with the keys of the selected database that it will probably read.
 func (cs *connState) portTxn(commands []Command, watches []watchedKey) *hosting.PortTxn {
 	t, db := &hosting.PortTxn{}, cs.session.DB()
-	seen := map[string]bool{}
+	seed, seen := maphash.MakeSeed(), map[uint64]bool{} // a key whose hash collides is read when it is used
 	add := func(key []byte) {
-		if len(t.Likely) < maxPrefetch && !seen[string(key)] && checkKey(key) == nil && cs.mayRead(db, key) {
-			t.Likely, seen[string(key)] = append(t.Likely, key), true
+		if hash := maphash.Bytes(seed, key); len(t.Likely) < maxPrefetch && !seen[hash] && checkKey(key) == nil && cs.mayRead(db, key) {
+			t.Likely, seen[hash] = append(t.Likely, key), true
 		}
 	}
 	for _, w := range watches {

@@ -66,7 +66,7 @@ func (d *replyDecoder) value() lua.Value {
 	n, _ := integer(line)
 	switch {
 	case kind == ':':
-		return lua.Number(n)
+		return lua.Integer(n)
 	case n < 0:
 		return lua.Bool(false)
 	case kind == '$', kind == '=':
@@ -89,7 +89,7 @@ func (d *replyDecoder) aggregate(kind byte, n int) lua.Value {
 	if kind == '*' {
 		t := d.s.NewList(n)
 		for i := range n {
-			t.Set(lua.Number(i+1), d.value())
+			t.SetAt(i+1, d.value())
 		}
 		return t
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/internal/functions"
 	"github.com/spacegrid/spacegrid/gateway/internal/lua"
+	"github.com/spacegrid/spacegrid/gateway/resp/internal/protocol"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
@@ -29,6 +31,8 @@ const (
 	scriptTime = 5 * time.Second
 	// commandSteps is the cost of calling a command.
 	commandSteps = 200
+	// numberBytes is the longest text of a number in a command.
+	numberBytes = len("-1.2345678901234567e-308")
 )
 
 var (
@@ -42,7 +46,11 @@ var (
 // build, so runners are pooled. Scripts cannot change the library, so nothing passes from run to run.
 type scriptRunner struct {
 	globals, libraryGlobals *lua.Table
-	yield                   func() error // takeSlice, bound once
+	yield                   func() error    // takeSlice, bound once
+	reserveMemory           func(int) error // reserve, bound once
+	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
+	replies txnReplies
+	writer  Writer
 	scriptRun
 }
 
@@ -55,9 +63,6 @@ type scriptRun struct {
 	slice    admission.Slice
 	// loaded is the size of the stored values that the run has used, and unreserved the part that memory does not cover yet.
 	loaded, unreserved int
-	// replies receives the reply of a called command from writer, whose protocol is that of redis.setresp.
-	replies txnReplies
-	writer  *Writer
 	// registry is set while the top level of a library runs.
 	registry *functions.Registry
 }
@@ -73,6 +78,8 @@ type scriptCall struct {
 var scriptRunners = sync.Pool{New: func() any {
 	r := &scriptRunner{}
 	r.globals, r.libraryGlobals, r.yield = lua.NewRecord("redis", redisTable(r.natives())), r.newLibraryGlobals(), r.takeSlice
+	r.reserveMemory = r.reserve
+	protocol.Reuse(&r.writer, &r.replies)
 	return r
 }}
 
@@ -82,7 +89,6 @@ func (cs *connState) runScript(call scriptCall) {
 	r := scriptRunners.Get().(*scriptRunner)
 	r.scriptRun = scriptRun{cs: cs, readOnly: call.readOnly, started: time.Now()}
 	cs.overlay.waited = 0
-	r.writer = NewWriter(&r.replies)
 	db := cs.session.DB()
 	config := lua.Config{Limits: lua.Limits{Steps: scriptSteps, Bytes: scriptBytes}, Globals: r.globals, Seed: rand.Int32()}
 	if cs.forwarded != nil || cs.followsUncommitted {
@@ -91,6 +97,9 @@ func (cs *connState) runScript(call scriptCall) {
 	err := r.run(call, config)
 	cs.session.Select(db)
 	r.scriptRun = scriptRun{}
+	if protocol.Reuse(&r.writer, &r.replies); cap(r.replies.encoded) > protocol.WriterKeep {
+		r.replies.encoded = nil
+	}
 	r.globals.Set(lua.String("KEYS"), nil)
 	r.globals.Set(lua.String("ARGV"), nil)
 	scriptRunners.Put(r)
@@ -110,7 +119,7 @@ func (cs *connState) runScript(call scriptCall) {
 // run runs a script within the memory that all scripts share.
 func (r *scriptRunner) run(call scriptCall, config lua.Config) error {
 	if pool := r.cs.commands.scriptMemory; pool != nil {
-		r.memory, config.Reserve = pool.Reserve(), r.reserve
+		r.memory, config.Reserve = pool.Reserve(), r.reserveMemory
 		defer r.memory.Release()
 	}
 	config.Yield = r.yield
@@ -134,9 +143,16 @@ func (r *scriptRunner) takeSlice() error {
 }
 
 func listOf(args [][]byte) *lua.Table {
+	size := 0
+	for _, arg := range args {
+		size += len(arg)
+	}
+	var all strings.Builder // one allocation for all strings
+	all.Grow(size)
 	values := make([]lua.Value, len(args))
 	for i, arg := range args {
-		values[i] = lua.String(arg)
+		all.Write(arg)
+		values[i] = lua.String(all.String()[all.Len()-len(arg):])
 	}
 	return lua.NewList(values)
 }
@@ -171,11 +187,11 @@ func (r *scriptRunner) natives() map[string]lua.Native {
 			if failed {
 				s.Raise(reply)
 			}
-			return []lua.Value{reply}
+			return s.Return(reply)
 		},
 		"pcall": func(s *lua.State, args []lua.Value) []lua.Value {
 			reply, _ := r.call(s, args)
-			return []lua.Value{reply}
+			return s.Return(reply)
 		},
 		"acl_check_cmd": r.checkCommand, "setresp": r.setProtocol, "log": r.log,
 		"sha1hex": sha1Hex, "error_reply": errorReply, "status_reply": statusReply,
@@ -211,17 +227,28 @@ func commandOf(s *lua.State, args []lua.Value) (c Command, refusal string) {
 		return c, "ERR Please specify at least one argument for this redis lib call"
 	}
 	s.Step(commandSteps + 8*len(args))
-	c.Args = make([][]byte, len(args))
-	for i, arg := range args {
+	size := 0
+	for _, arg := range args {
 		switch arg := arg.(type) {
 		case lua.String:
 			s.Allocate(len(arg))
-			c.Args[i] = []byte(arg)
+			size += len(arg)
 		case lua.Number:
-			c.Args[i] = []byte(arg.Format(17))
+			size += numberBytes
 		default:
 			return c, "ERR Lua redis lib command arguments must be strings or integers"
 		}
+	}
+	c.Args = make([][]byte, len(args))
+	all := make([]byte, 0, size) // one allocation for all arguments
+	for i, arg := range args {
+		start := len(all)
+		if n, ok := arg.(lua.Number); ok {
+			all = n.Append(all, 17)
+		} else {
+			all = append(all, arg.(lua.String)...)
+		}
+		c.Args[i] = slices.Clip(all[start:])
 	}
 	return c, ""
 }
@@ -266,7 +293,7 @@ func (r *scriptRunner) call(s *lua.State, args []lua.Value) (reply lua.Value, fa
 		s.Abort(errScriptTime)
 	}
 	out, errorReplies, loaded, grown := cs.out, len(cs.overlay.errorReplies), cs.overlay.loaded, cs.overlay.grown
-	cs.out, r.replies.encoded = r.writer, r.replies.encoded[:0]
+	cs.out, r.replies.encoded = &r.writer, r.replies.encoded[:0]
 	if cs.tracking != nil {
 		cs.trackKeys(spec, c, cs.session.DB())
 	}

@@ -63,6 +63,16 @@ func shopUnit() *processingunit.Unit {
 	return u
 }
 
+// windowScript counts calls in a fixed window, and jobScript passes a job through a queue, as common libraries do.
+const (
+	windowScript = `EVAL "redis.call('set', KEYS[1], 0, 'EX', 3600, 'NX') return {redis.call('incrby', KEYS[1], 1), redis.call('pttl', KEYS[1])}" 1 `
+	jobScript    = `EVAL "local call = redis.call ` +
+		`local function note(event) return call('xadd', KEYS[2], 'MAXLEN', 100, '*', 'event', event) end ` +
+		`local function store(fields) call('hset', KEYS[3], unpack(fields)) note('added') end ` +
+		`store{'name', 'report', 'attempts', 0} call('lpush', KEYS[1], KEYS[3]) ` +
+		`return call('hgetall', call('rpop', KEYS[1]))" 3 wait events `
+)
+
 func requestKinds() []requestKind {
 	redis := func(line string) func(*costClient) {
 		return func(c *costClient) {
@@ -87,11 +97,13 @@ func requestKinds() []requestKind {
 		{"SET", redis("SET stock 1"), 1, 2, 1, 16},
 		{"GET", redis("GET stock"), 1, 1, 0, 15},
 		{"MULTI in one partition", redis("MULTI;INCR stock;SET {stock}order 1;EXEC"), 1, 2, 1, 125},
-		{"MULTI in two", redis("MULTI;INCR stock;SET order 1;EXEC"), 1, 2, 1, 260},
-		{"MULTI with a command of several steps", redis("MULTI;RPUSH {stock}list 1;COPY stock {stock}copy REPLACE;EXEC"), 1, 2, 1, 400},
-		{"a script in one partition", redis(script + "{stock}order"), 1, 2, 1, 275},
-		{"a script in two", redis(script + "order"), 1, 2, 1, 280},
-		{"a pipeline of 16 scripts", redis(repeated(16, script+"order#")), 1, 2, 1, 3300},
+		{"MULTI in two", redis("MULTI;INCR stock;SET order 1;EXEC"), 1, 2, 1, 160},
+		{"MULTI with a command of several steps", redis("MULTI;RPUSH {stock}list 1;COPY stock {stock}copy REPLACE;EXEC"), 1, 2, 1, 200},
+		{"a script in one partition", redis(script + "{stock}order"), 1, 2, 1, 165},
+		{"a script in two", redis(script + "order"), 1, 2, 1, 165},
+		{"a pipeline of 16 rate limiters", redis(repeated(16, windowScript+"window#")), 1, 2, 1, 1450},
+		{"a pipeline of 16 jobs", redis(repeated(16, jobScript+"job#")), 1, 2, 1, 4500},
+		{"a pipeline of 16 scripts", redis(repeated(16, script+"order#")), 1, 2, 1, 1320},
 		{"Transact in one partition", transact("{stock}order"), 1, 2, 1, 97},
 		{"Transact in two", transact("order"), 1, 2, 1, 105},
 		{"a handler in one partition", call(sellInOne, "{stock}order"), 1, 2, 1, 100},
@@ -164,7 +176,8 @@ func TestAllocations(t *testing.T) {
 			if testing.Short() {
 				kind.allocations *= 2
 			}
-			if n := testing.AllocsPerRun(costRuns, func() { kind.send(client) }); n > kind.allocations {
+			n := testing.AllocsPerRun(costRuns, func() { kind.send(client) })
+			if t.Logf("%s: %v", kind.name, n); n > kind.allocations {
 				t.Errorf("%s: %v allocations, want at most %v", kind.name, n, kind.allocations)
 			}
 		}

@@ -1,5 +1,7 @@
 package protocol
 
+import "io"
+
 // This file has the operations on a Writer that only the port uses. They are functions, because
 // package resp has an alias of Writer, which would make every exported method public.
 
@@ -43,4 +45,10 @@ func SetMuted(w *Writer, muted bool) {
 		w.flush()
 	}
 	w.muted = muted
+}
+
+// Reuse makes w a new Writer to dst. It keeps its buffer, unless that is large.
+func Reuse(w *Writer, dst io.Writer) {
+	*w = Writer{dst: dst, proto: 2, buf: w.buf[:0]}
+	w.Trim()
 }
