@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -89,12 +90,15 @@ func (h *groupReplica) lacksReading(ctx context.Context) bool {
 }
 
 // syncWallClock updates the partitions' wall-clock offset after this member's clock was set, so that
-// the next leader does not mistake the jump for an outage. It changes no lease.
+// the next leader does not mistake the jump for an outage. It changes no lease. It looks at the
+// partitions in the first round after a jump, and otherwise every clockEvery rounds.
 func (lp *leaderLoop) syncWallClock(ctx context.Context) error {
-	if lp.rounds%clockEvery != 0 {
+	now, wall := time.Now(), lp.cfg.Wall().UnixNano()
+	started := wall - int64(now.Sub(lp.l.Started))
+	lp.wallStarted = cmp.Or(lp.wallStarted, started)
+	if lp.rounds%clockEvery != 0 && time.Duration(started-lp.wallStarted).Abs() <= clockSlack {
 		return nil
 	}
-	now, wall := time.Now(), lp.cfg.Wall().UnixNano()
 	var commands []group.SystemCommand
 	for _, p := range group.SortedPartitions(lp.FSM.All()) {
 		zero := wall - int64(lp.l.At(p.ID(), now))
@@ -102,5 +106,18 @@ func (lp *leaderLoop) syncWallClock(ctx context.Context) error {
 			commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.ClockCommand(0, zero)})
 		}
 	}
-	return lp.l.ProposeSystem(ctx, commands)
+	if err := lp.l.ProposeSystem(ctx, commands); err != nil {
+		return err
+	}
+	lp.wallStarted = started
+	return nil
+}
+
+// ZeroAt implements cuts.Node. A cut must not wait for syncWallClock, because it may be the last one of a backup.
+func (x nodeOfMember) ZeroAt(clock space.Time, recorded int64) int64 {
+	zero := x.n.cfg.Wall().UnixNano() - int64(clock)
+	if clock == 0 || recorded == 0 || time.Duration(zero-recorded).Abs() <= clockSlack { // a partition that has just arrived has no clock yet
+		return recorded
+	}
+	return zero
 }

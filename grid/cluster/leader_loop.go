@@ -27,6 +27,9 @@ type leaderLoop struct {
 	evictor  *capacity.Evictor
 	verifier *replicaVerifier
 
+	// wallStarted is when the term began, by the wall clock as syncWallClock has last seen it.
+	wallStarted int64
+
 	rounds   uint64 // rounds begun in this term
 	exchange replicaExchange
 	defined  defineProgress

@@ -319,7 +319,7 @@ func (a *attempt) wait(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			changed := !slices.Equal(a.writer.Seqs(), a.marked.Seqs) || a.version != a.router.State().Version
-			if changed || a.Wall().Sub(a.marked.At).Abs() >= a.idleInterval() || a.job == nil && a.snapshotDue() {
+			if changed || a.clock.stepped(a.Wall()) || a.Wall().Sub(a.marked.At).Abs() >= a.idleInterval() || a.job == nil && a.snapshotDue() {
 				return nil
 			}
 			if a.job == nil {

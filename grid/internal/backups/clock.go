@@ -30,6 +30,9 @@ func (c *markClock) sinceMark(wall time.Time) repo.Reading {
 	return now
 }
 
+// stepped reports whether the wall clock has been set since the last mark, whose zero points are then out of date.
+func (c *markClock) stepped(wall time.Time) bool { return !c.sinceMark(wall).Wall.Equal(wall) }
+
 // roundUp rounds a time up to a millisecond, so that it can be restored as it is printed.
 func roundUp(t time.Time) time.Time {
 	return t.UTC().Add(time.Millisecond - 1).Truncate(time.Millisecond)

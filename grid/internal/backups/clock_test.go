@@ -183,3 +183,38 @@ func TestLeasesKeepTheirEndAfterACorrection(t *testing.T) {
 		})
 	}
 }
+
+// A lease keeps its end although the backup ends with a mark that is made at the moment of the clock's correction, or with the one
+// that an idle grid makes for a small correction.
+func TestLeasesKeepTheirEndRightAfterACorrection(t *testing.T) {
+	const lease = 2 * time.Minute
+	for _, off := range []time.Duration{-time.Hour, time.Hour, -20 * time.Second} {
+		r, clock := newRig(t), &wrongClock{}
+		var end, last time.Time
+		clock.set(off)
+		gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+			ctx, g := t.Context(), c.Member(0)
+			_, err := recordsOf(t, g).Write(ctx, record{"leased"}, grid.WithLease(lease))
+			must(t, err)
+			end = time.Now().Add(lease)
+			backups, _ := start(t, g, schedule.Definition{Interval: 500 * time.Millisecond})
+			time.Sleep(time.Second + time.Millisecond) // between two rounds of the leader
+			if clock.set(0); off.Abs() < time.Minute {
+				time.Sleep(time.Second)
+			} else {
+				_, err = backups.Now(ctx, "b")
+				must(t, err)
+			}
+			r.bucket.away.Store(true) // a clean stop would add a mark
+		}, r.option(time.Hour), clock.option())
+		r.bucket.away.Store(false)
+		head, err := r.Head(t.Context())
+		must(t, err)
+		last = head.Spans.Open().Until
+		for margin, want := range map[time.Duration]bool{-time.Second: true, time.Second: false} {
+			if entries, _ := r.restored(t, last, end.Sub(last)+margin); entries["leased"] != want {
+				t.Errorf("clock off by %s, restored %s from the end of the lease: %v", off, margin, entries)
+			}
+		}
+	}
+}

@@ -136,6 +136,7 @@ func (s *Server) pause(ctx context.Context, q *snapshot.Request) (*snapshot.Repl
 		for id, p := range h.FSM.All() {
 			prepared, committed := p.InDoubt()
 			g.captures[id] = &capture{Snapshot: p.Snapshot(q.Spaces, exclusive), h: h, p: p, prepared: prepared}
+			g.captures[id].Info.Zero = s.n.ZeroAt(l.Now(id), p.Zero())
 			reply.Partitions = append(reply.Partitions, id)
 			reply.Prepared, reply.Committed = append(reply.Prepared, prepared...), append(reply.Committed, committed...)
 		}

@@ -19,6 +19,8 @@ type Node interface {
 	Leading(g control.GroupID) (Replica, *group.Leadership, error)
 	// NoteRead records, for eviction, that an entry was read.
 	NoteRead(g control.GroupID, get *rpc.Get)
+	// ZeroAt returns the zero point for a partition whose clock reads so much now, and which has recorded another.
+	ZeroAt(clock space.Time, recorded int64) int64
 }
 
 // Replica is a member's replica of one group.
