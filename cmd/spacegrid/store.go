@@ -42,10 +42,11 @@ Start those members under their old names. Each partition is then taken from its
 recent copy. Different partitions may be from different points in time, so a
 cross-partition transaction that was in progress may be incomplete.
 
-Claims do not survive a restore. New versions and claim tokens are higher than all those
-before the restore, unless the copies were made below level 7 (see spacegrid upgrade). A
-member started with an empty data directory gets its partitions from the others,
-provided they have copies of all partitions.
+Only a backup with --cluster, from level 22, has claims and delays.
+New versions and claim tokens are higher than all those before the restore, unless the
+copies were made below level 7 (see spacegrid upgrade). A member started with an empty
+data directory gets its partitions from the others, provided they have copies of all
+partitions.
 
 The store of a spacegrid writer cannot be restored this way: it holds the entries it
 received, but not the grid's metadata. Load its entries into a running grid instead:

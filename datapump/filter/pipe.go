@@ -142,8 +142,11 @@ func (p *Pipe) change(name string, def *space.Definition, c *space.Change, folde
 	}
 	c.Extra = order.WithoutHistory(c.Extra) // it has values that no step has seen
 	switch c.Op {
-	case space.Defined, space.Dropped, space.Removed, space.Claimed:
+	case space.Defined, space.Dropped, space.Removed:
 		c.Before = nil
+		return pass, nil
+	case space.Claimed:
+		c.Value, c.Before = nil, nil // no step has seen the value that a nack has left
 		return pass, nil
 	}
 	value, ok, err := p.Run(Entry{Space: name, Key: c.Key, Kind: c.Kind, Fields: c.Value, def: def})

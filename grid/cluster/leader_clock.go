@@ -36,7 +36,8 @@ func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	err := h.Raft.Inspect(ctx, func() {
 		now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
 		for _, p := range group.SortedPartitions(h.FSM.All()) {
-			if max(p.Level(), s.Level) < space.LevelExact || !p.Leased() {
+			restoredDelays := p.Level() < space.LevelExact && s.Level >= space.LevelSharedCalls && p.Delayed()
+			if max(p.Level(), s.Level) < space.LevelExact || !p.Leased() && !restoredDelays {
 				continue
 			}
 			id, zero := p.ID(), p.Zero()

@@ -654,7 +654,7 @@ func (p *Partition) installEffects() {
 	left := 0
 	for j := range p.prep.effects {
 		x := &p.prep.effects[j]
-		left += x.changes()
+		left += x.changes() + int(boolByte(p.logsEdit(x)))
 		p.prep.apart = p.prep.apart && x.elementChanges() == 0
 	}
 	for j := range p.prep.effects {
@@ -673,6 +673,10 @@ func (p *Partition) installEffects() {
 		if x.claimed != 0 {
 			left--
 			p.hide(x, left)
+		}
+		if p.logsEdit(x) {
+			left--
+			p.logClaim(x, &p.prep.held[x.edit-1], left)
 		}
 	}
 }

@@ -15,7 +15,7 @@ const (
 	// Claimed hides an entry and Released shows it again. A sink that keeps
 	// entries passes over the first, since a claim does not outlive the grid,
 	// and takes the second for an update.
-	Claimed  ChangeOp = 6 // Value is empty
+	Claimed  ChangeOp = 6 // Value is empty, except in the edit of a claim, which watches do not report
 	Released ChangeOp = 7 // as Updated
 
 	// Changes of the elements of a structure, from LevelStructures on. Kind and Order are those of its entry, whose

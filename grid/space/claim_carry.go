@@ -1,13 +1,9 @@
 package space
 
-import (
-	"bytes"
-	"slices"
-)
+import "bytes"
 
-// No change tells when a claim or a delay ends, so a store has neither. A planned switch of sites carries them over beside the
-// entries, and the loader puts them in force again. Their tokens stay valid, because the new history goes on above the old
-// one's numbers and epochs.
+// The rows of a store have no claims and delays. A restore or a promotion leaves them beside the rows, and the loader puts them
+// in force again. Their tokens stay valid, because the new history goes on above the old one's numbers and epochs.
 
 // carriedPrefix begins the claims in place of unfinished transactions. As transactions it would be two empty lists, which
 // are never written.
@@ -18,21 +14,13 @@ const carriedPrefix = "\x00\x00"
 //
 // Deprecated: It is internal to the grid.
 func (p *Partition) EncodeClaims(after Seq, size int) (claims []byte, next Seq) {
-	var numbers []Seq
-	for number := range p.claims.byNumber.all() {
-		if number > after {
-			numbers = append(numbers, number)
+	var all []claimEdit
+	for number, c := range p.claims.byNumber.all() {
+		if value, changed := p.claims.values.get(number); number > after {
+			all = append(all, claimEdit{number: number, claim: c, value: value, changed: changed})
 		}
 	}
-	slices.Sort(numbers)
-	for i, number := range numbers {
-		c, _ := p.claims.byNumber.get(number)
-		value, changed := p.claims.values.get(number)
-		if claims = c.append(claims, number, value, changed); len(claims) >= size && i+1 < len(numbers) {
-			return claims, number
-		}
-	}
-	return claims, 0
+	return encodeClaims(all, size)
 }
 
 // CarriedClaims returns the argument of [Loader.Resume] for the joined results of [Partition.EncodeClaims]. The store may be
@@ -47,7 +35,11 @@ func (l *Loader) takeClaims(unfinished []byte) (txns []byte) {
 	if !carried {
 		return unfinished
 	}
-	l.claims = claims
+	l.claims, l.claimed = claims, map[heldEntry]bool{}
+	for d := (decoder{b: claims}); len(d.b) > 0 && !d.failed; { // hideClaimed reports damage
+		_, c, _ := d.claim()
+		l.claimed[heldEntry{c.space, c.order}] = true
+	}
 	return nil
 }
 

@@ -134,11 +134,8 @@ func (p *Partition) claimedEffect(c *claim) (*effect, int) {
 // hide makes the claim that an effect ends in: one change, whose number is the
 // token's. more is how many changes of the command follow.
 func (p *Partition) hide(x *effect, more int) {
-	p.seq++
-	p.log.append(&Change{
-		Seq: p.seq, Op: Claimed, Space: x.space.def.ID, Key: x.entry.Key, Kind: x.entry.Kind,
-		Previous: x.entry.Version, Order: x.entry.Order, At: p.clock, More: more, Attempts: x.entry.Attempts,
-	})
+	c := claim{epoch: p.epoch, space: x.space.def.ID, order: x.entry.Order, until: x.claimed, delayed: x.delayed}
+	p.logClaim(x, &claimEdit{number: p.seq + 1, claim: c}, more)
 	r, ok := x.space.table.Get(x.entry.Key)
 	if !ok {
 		panic("space: a claim on an entry that is not there")
@@ -147,7 +144,7 @@ func (p *Partition) hide(x *effect, more int) {
 	x.entry.Claimed = true
 	x.space.put(&x.entry, r, true, nil)
 	x.entry.Claimed = false
-	p.claims.set(p.seq, claim{epoch: p.epoch, space: x.space.def.ID, order: x.entry.Order, until: x.claimed, delayed: x.delayed})
+	p.claims.set(p.seq, c)
 	x.token = Token{Epoch: p.epoch, Number: p.seq}
 	p.offerHeads(x.space)
 }

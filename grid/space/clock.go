@@ -26,8 +26,12 @@ func (p *Partition) Zero() int64 { return p.wall - int64(p.wallAt) }
 
 // Leased reports whether any entry has a lease that ends, claimed and locked ones included.
 // From LevelOnePhase on, an eventual space always counts: its pending writes may have leases, and
-// their times must not lie before the start of the clock. Only the goroutine that applies may call it.
+// their times must not lie before the start of the clock. From LevelSharedCalls on, so does a delay.
+// Only the goroutine that applies may call it.
 func (p *Partition) Leased() bool {
+	if p.Level() >= LevelSharedCalls && p.Delayed() {
+		return true
+	}
 	for _, sp := range p.active.expiring {
 		if _, _, ok := sp.leases.Min(); ok || sp.def.Mode == Eventual && p.Level() >= LevelOnePhase {
 			return true
@@ -47,6 +51,11 @@ func (p *Partition) Leased() bool {
 	}
 	return false
 }
+
+// Delayed reports whether any entry waits for the end of a delay. Only the goroutine that applies may call it.
+//
+// Deprecated: It is internal to the grid.
+func (p *Partition) Delayed() bool { return len(p.claims.delayed) > 0 }
 
 func (p *Partition) applyClock(o *Op) Code {
 	d := decoder{b: o.Value}

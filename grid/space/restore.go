@@ -300,6 +300,7 @@ type Loader struct {
 	txns       storedTxns
 	locked     map[entryKey]struct{} // by txns
 	claims     []byte                // see takeClaims
+	claimed    map[heldEntry]bool    // by claims; such an entry must not stay archived
 }
 
 // loading is a space whose entries come in the order of the store.
@@ -421,11 +422,12 @@ func (l *Loader) Add(id ID, e Entry) error {
 	}
 	sp.nextOrder = max(sp.nextOrder, e.Order+1)
 	sp.listUsed()
-	if l.partitions > 0 && sp.filled(l.partitions) && e.Deadline == Never && !e.Kind.IsStructure() && !l.holds(id, e.Key) {
+	if l.partitions > 0 && sp.filled(l.partitions) && e.Deadline == Never && !e.Kind.IsStructure() && !l.holds(id, e.Key) &&
+		!l.claimed[heldEntry{id, e.Order}] {
 		l.p.countArchived(sp.entries, 1)
 		return nil
 	}
-	// No hidden mark: a claim does not outlive its grid.
+	// No hidden mark: hideClaimed sets it, if the claim has been carried over.
 	sp.records.Add(e.Key, arena.Meta{
 		Version: uint64(e.Version), Order: e.Order, Deadline: int64(e.Deadline), Kind: uint8(e.Kind), Extra: attemptsOrStamp(e.Attempts, e.Stamp),
 	}, e.Value)

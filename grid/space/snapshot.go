@@ -61,6 +61,9 @@ type snapshotSpace struct {
 	archived   bool            // some entries were in the archive
 	locked     map[uint64]bool // by order: entries past their deadline that a lock kept alive
 
+	claims frozenClaims // of all spaces; empty if this one has none
+	delays ClaimSet     // of the overlay
+
 	// In the overlay, version 0 is a removal.
 	overlay      []Entry // ascending by order
 	overlayByKey map[string]Entry
@@ -85,6 +88,9 @@ func (p *Partition) Snapshot(ids []ID, exclusive func(func()) error) *Snapshot {
 			x := &snapshotSpace{
 				def: sp.def, table: sp.table, image: sp.table.Image(), size: sp.table.Size(), clock: p.clock,
 				loading: p.loading(sp), archived: sp.archived.count.Load() > 0, structures: sp.structures.freeze(),
+			}
+			if sp.hidden.count.Load() > 0 {
+				x.claims = p.claims.freeze()
 			}
 			spaces[sp.def.ID], archived = x, archived || x.archived
 		}
@@ -134,8 +140,13 @@ func (s *Snapshot) Include(txns map[TxnID]bool) error {
 	overlays := map[*snapshotSpace]map[uint64]Entry{}
 	edited := map[uint64]*structure.Builder{}
 	var damaged error
+	within := false // the command of an included transaction
 	err := s.eachChange(func(c *Change) {
 		x := s.all()[c.Space]
+		delays := within && c.claimField() != nil // such a change does not name its transaction
+		if within = (within || txns[c.Txn]) && c.More > 0; x != nil && delays {
+			s.Info.Included, damaged = append(s.Info.Included, c.Seq), cmp.Or(damaged, x.delays.Apply(c))
+		}
 		if x == nil || !txns[c.Txn] {
 			return
 		}

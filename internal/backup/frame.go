@@ -18,6 +18,8 @@ const (
 	format = '1'
 	// formatStructures is that of a grid from space.LevelStructures on.
 	formatStructures = '2'
+	// formatClaims is that of a grid from space.LevelSharedCalls on.
+	formatClaims = '3'
 )
 
 // The kinds of frames.
@@ -28,6 +30,7 @@ const (
 	frameEntries   = 4 // entries of the preceding space
 	frameEnd       = 5 // empty
 	frameElements  = 6 // elements in the preceding space, as changes without key and seq
+	frameClaims    = 7 // claims and delays in the preceding space
 )
 
 const (

@@ -40,6 +40,9 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 	if err == nil {
 		err = s.SetMeta(store.MetaClocks, x.clocks)
 	}
+	if err == nil {
+		err = LeaveClaims(s, x.positions, EncodeClaims(x.claims))
+	}
 	if err != nil {
 		return err
 	}
@@ -48,14 +51,15 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 
 // Load reads the partitions of a backup into an empty store, and returns its account without writing it.
 func Load(ctx context.Context, r io.Reader, s *store.Store) (*Account, error) {
-	return LoadSorting(ctx, r, s, defaultSortBytes)
+	account, _, err := LoadSorting(ctx, r, s, defaultSortBytes)
+	return account, err
 }
 
-// LoadSorting is Load with about three times sortBytes of memory.
-func LoadSorting(ctx context.Context, r io.Reader, s *store.Store, sortBytes int) (*Account, error) {
+// LoadSorting is Load with about three times sortBytes of memory. It also returns the claims of each partition.
+func LoadSorting(ctx context.Context, r io.Reader, s *store.Store, sortBytes int) (*Account, []space.ClaimSet, error) {
 	x := restorer{store: s, sortBytes: sortBytes}
 	err := x.read(ctx, r)
-	return x.account, err
+	return x.account, x.claims, err
 }
 
 // Unfinished is the account of a store while a backup is restored into it. It names no cluster.
@@ -100,6 +104,10 @@ type restorer struct {
 	account *Account
 	clocks  []byte
 
+	// By partition.
+	positions []space.Position
+	claims    []space.ClaimSet
+
 	partitions int          // begun so far; the last is the current one
 	space      *store.Space // the current one, or nil
 
@@ -141,6 +149,8 @@ func (x *restorer) readFrames(ctx context.Context, r io.Reader) error {
 			err = x.entries(ctx, content)
 		case kind == frameElements:
 			err = x.elements(content)
+		case kind == frameClaims:
+			err = x.addClaims(content)
 		case kind == frameEnd:
 			return x.end(in)
 		default:
@@ -160,8 +170,8 @@ func readMagic(in io.Reader) error {
 		return errors.New("backup: this is not a backup (make one with spacegrid store snapshot --cluster)")
 	case err != nil:
 		return cutShort(err)
-	case line[len(magic)] < format || line[len(magic)] > formatStructures || line[len(magic)+1] != '\n':
-		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads up to %q", store.ErrNewerFormat, line[len(magic)], formatStructures)
+	case line[len(magic)] < format || line[len(magic)] > formatClaims || line[len(magic)+1] != '\n':
+		return fmt.Errorf("backup: %w: the backup has format %q, and this program reads up to %q", store.ErrNewerFormat, line[len(magic)], formatClaims)
 	}
 	return nil
 }
@@ -186,6 +196,7 @@ func (x *restorer) partition(content []byte) error {
 		return damaged("partition %d does not read", x.partitions)
 	}
 	x.partitions, x.space = x.partitions+1, nil
+	x.positions, x.claims = append(x.positions, space.Position{History: h.History, Seq: h.Seq}), append(x.claims, space.ClaimSet{})
 	x.clocks = binary.LittleEndian.AppendUint16(x.clocks, uint16(h.Partition))
 	x.clocks = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(x.clocks, uint64(h.Epoch)), uint64(h.Zero))
 	return x.store.UpdateSoon(func(tx *store.Tx) error {
@@ -247,6 +258,13 @@ func (x *restorer) elements(content []byte) error {
 		}
 		return nil
 	})
+}
+
+func (x *restorer) addClaims(content []byte) error {
+	if x.space == nil || x.claims[x.partitions-1].Add(content) != nil {
+		return damaged("a claim of partition %d does not read", x.partitions-1)
+	}
+	return nil
 }
 
 func (x *restorer) end(in io.ByteReader) error {

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -30,7 +31,10 @@ func Write(ctx context.Context, w io.Writer, s *snapshot.Snapshot, account []byt
 	}
 	out := &frameWriter{w: bufio.NewWriter(w)}
 	version := format
-	if s.Level() >= space.LevelStructures {
+	switch level := s.Level(); {
+	case level >= space.LevelSharedCalls:
+		version, out.claims = formatClaims, true
+	case level >= space.LevelStructures:
 		version = formatStructures
 	}
 	_, out.err = fmt.Fprintf(out.w, "%s%c\n", magic, version)
@@ -52,6 +56,8 @@ type frameWriter struct {
 	chain frameChain
 	buf   []byte
 	err   error
+	// claims says that the format has them.
+	claims bool
 }
 
 func (f *frameWriter) frame(kind byte, content []byte) {
@@ -79,16 +85,29 @@ func (f *frameWriter) partition(ctx context.Context, s *snapshot.Snapshot, part 
 			return err
 		}
 		f.frame(frameSpace, encoded)
-		for page, err := range s.Scan(ctx, snapshot.Query{Space: def.ID, Archive: true, Hidden: true}, part.Partition) {
-			if err != nil {
-				return err
-			}
-			if err := f.page(ctx, s, def.ID, page); err != nil {
-				return err
-			}
+		if err := f.content(ctx, s, part, def.ID); err != nil {
+			return err
 		}
 	}
 	return f.err
+}
+
+// content writes the entries of a space in a partition, and then its claims.
+func (f *frameWriter) content(ctx context.Context, s *snapshot.Snapshot, part *snapshot.Part, id space.ID) error {
+	hidden := len(part.Included) > 0 // a scan does not show the delays of included transactions
+	for page, err := range s.Scan(ctx, snapshot.Query{Space: id, Archive: true, Hidden: true}, part.Partition) {
+		if err != nil {
+			return err
+		}
+		if err := f.page(ctx, s, id, page); err != nil {
+			return err
+		}
+		hidden = hidden || slices.ContainsFunc(page, func(e space.Entry) bool { return e.Claimed })
+	}
+	if !hidden || !f.claims {
+		return nil
+	}
+	return s.Claims(ctx, id, part.Partition, func(claims []byte) { f.frame(frameClaims, claims) })
 }
 
 // page writes the elements of the structures in a page, and its entries.

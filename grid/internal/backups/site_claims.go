@@ -17,8 +17,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
-// The log has no claims and delays, so the host of a switch collects them from the leaders, and writes them with the promotion.
-// It does so between the seal and the last mark. No client changes them then, and one that ends by itself is a change in the log.
+// The log lacks the claims and delays from before level 22, so the host of a switch collects all from the leaders, and writes them
+// with the promotion. It does so between the seal and the last mark. No client changes them then, and one that ends by itself is a change in the log.
 
 const (
 	// claimPageBytes is the size of the claims in one answer.

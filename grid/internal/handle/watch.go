@@ -312,7 +312,7 @@ func (w *Watcher) classify(c *space.Change, shape space.Shape) (EventKind, bool)
 	case space.Removed:
 		return Removed, before
 	case space.Claimed:
-		return Claimed, w.claims && (c.Before == nil || before)
+		return Claimed, w.claims && !c.EditsClaim() && (c.Before == nil || before)
 	case space.Released:
 		if w.claims {
 			return Released, after || before

@@ -35,14 +35,17 @@ func WithNumberedFields(ctx context.Context) context.Context {
 
 // serveFollow answers a stream of either kind.
 func (s *Server) serveFollow(ctx context.Context, kind uint8, body []byte, send func([]byte) error) error {
-	each := func(it FollowItem) error { return send(appendFollowItem(nil, asBytes(&it), false)) }
+	each := func(it FollowItem) error { return send(appendFollowItem(nil, asBytes(withoutClaimEdits(&it)), false)) }
 	p, flags := wire.NewParser(body), byte(0)
 	if kind == CallFollowStructures {
 		if flags = p.Byte(); flags > followElements|followNumbered {
 			return Malformed(wire.ErrMalformed)
 		}
 		each = func(it FollowItem) error {
-			return sendInFrames(appendFollowItem([]byte{0}, &it, flags&followNumbered != 0), send)
+			if flags&followNumbered == 0 {
+				return sendInFrames(appendFollowItem([]byte{0}, withoutClaimEdits(&it), false), send)
+			}
+			return sendInFrames(appendFollowItem([]byte{0}, &it, true), send)
 		}
 	}
 	req, err := parseFollow(p.Rest())
@@ -65,6 +68,20 @@ func sendInFrames(b []byte, send func([]byte) error) error {
 		b[followFrameBytes-1] = 0
 	}
 	return send(b)
+}
+
+// withoutClaimEdits removes the changes that a subscriber without numbered fields would take for new claims.
+func withoutClaimEdits(it *FollowItem) *FollowItem {
+	edits := func(c space.Change) bool { return c.EditsClaim() }
+	if !slices.ContainsFunc(it.Changes, edits) {
+		return it
+	}
+	last := it.Changes[len(it.Changes)-1].At
+	it.Changes = slices.DeleteFunc(slices.Clone(it.Changes), edits)
+	if n := len(it.Changes); n > 0 && it.Wall != 0 {
+		it.Wall -= int64(last - it.Changes[n-1].At) // it is the time of the last change
+	}
+	return it
 }
 
 // asBytes turns the entries of structures into entries of bytes, for a client that would find them damaged.

@@ -16,6 +16,7 @@ type claim struct {
 	delayed bool
 	counted bool
 	value   []byte // what a nack with a delay made of the entry, or nil
+	edited  bool   // by the running command
 }
 
 // claimOp runs an operation on claims; false if o is none.
@@ -95,6 +96,20 @@ func (m *Model) numberClaim(k place, c *space.Command, results []space.Result) {
 	}
 }
 
+// numberEdit counts the change by which the running command has extended the claim on an entry, or made it a delay.
+func (m *Model) numberEdit(k place) {
+	s := m.spaces[k.space]
+	for number, x := range s.claims {
+		if !x.edited || x.key != k.key {
+			continue
+		}
+		x.edited = false
+		if s.claim(number, x); m.level >= space.LevelSharedCalls {
+			m.seq++
+		}
+	}
+}
+
 func (m *Model) held(o *space.Op, touched *[]place) space.Result {
 	for id, s := range m.spaces {
 		c, ok := s.claims[o.Token.Number]
@@ -116,7 +131,7 @@ func (m *Model) held(o *space.Op, touched *[]place) space.Result {
 			if !ok {
 				return space.Result{Code: space.CodeInvalid}
 			}
-			c.until = until
+			c.until, c.edited = until, true
 			s.claim(o.Token.Number, c)
 			return space.Result{}
 		}
@@ -144,7 +159,7 @@ func (m *Model) held(o *space.Op, touched *[]place) space.Result {
 			m.release(id, o.Token.Number, c, touched)
 			return r
 		}
-		c.delayed, c.until = true, m.clock+space.Time(o.Lease)
+		c.delayed, c.until, c.edited = true, m.clock+space.Time(o.Lease), true
 		s.claim(o.Token.Number, c)
 		return r
 	}

@@ -264,7 +264,7 @@ func (c *Comparison) fold(x *space.Change) error {
 		ok = existed && old.Version == x.Previous
 		delete(c.content, k)
 	case space.Claimed:
-		ok = existed && !old.Claimed && old.Version == x.Previous && len(x.Value) == 0
+		ok = existed && old.Claimed == x.EditsClaim() && old.Version == x.Previous && (old.Claimed || len(x.Value) == 0)
 		old.Claimed = true
 		c.content[k] = old
 	case space.Released:

@@ -283,6 +283,7 @@ func (m *Model) number(c *space.Command, before map[space.ID]*table, touched []p
 			m.seq++
 		}
 		m.numberClaim(k, c, results)
+		m.numberEdit(k)
 	}
 	for i := range results {
 		m.fillVersions(&c.Ops[i], &results[i])

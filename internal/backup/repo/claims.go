@@ -3,8 +3,7 @@ package repo
 import (
 	"context"
 
-	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/backup"
 )
 
 // MaxClaimBytes limits the claims of a promotion, so that they fit into its object.
@@ -13,24 +12,18 @@ const MaxClaimBytes = 64 << 20
 // SetClaims sets Head.Claims. Call Promote next.
 func (w *Writer) SetClaims(claims [][]byte) { w.head.Claims = claims }
 
-// carryClaims leaves the claims of a planned promotion with a store whose partitions are at its forks.
-func (r *Repository) carryClaims(ctx context.Context, s *store.Store, p *Promotion, forks []Fork) error {
-	if !p.Planned {
-		return nil
-	}
-	h, err := r.head(ctx, p.Fork.Head)
-	if err != nil {
-		return err
-	}
-	if len(h.Claims) > len(forks) {
-		return r.damaged(logName(h.Number), "has claims of too many partitions")
-	}
-	left := map[space.PartitionID]*store.Unfinished{}
-	for i, claims := range h.Claims {
-		if len(claims) > 0 {
-			// Any index but 0 makes all replicas load the partition from one store.
-			left[space.PartitionID(i)] = &store.Unfinished{At: forks[i].Position(), Index: 1, Transactions: space.CarriedClaims(claims)}
+// claimsOf returns the claims with which a promoted site begins. Those that a planned promotion has collected come first,
+// because a log lacks the ones from before level 22.
+func (r *Repository) claimsOf(ctx context.Context, p *Promotion, x *replay) ([][]byte, error) {
+	if p.Planned {
+		switch h, err := r.head(ctx, p.Fork.Head); {
+		case err != nil:
+			return nil, err
+		case len(h.Claims) > len(x.index):
+			return nil, r.damaged(logName(h.Number), "has claims of too many partitions")
+		case len(h.Claims) > 0:
+			return h.Claims, nil
 		}
 	}
-	return s.Leave(left)
+	return backup.EncodeClaims(x.claims), nil
 }

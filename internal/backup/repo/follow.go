@@ -217,11 +217,11 @@ func (f *Follower) Finish(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	forks := forksOf(f.cut, x.index)
-	if err := x.end(forks, now); err != nil {
+	claims, err := f.r.claimsOf(ctx, &p.Promotion, x)
+	if err != nil {
 		return err
 	}
-	if err := f.r.carryClaims(ctx, f.store, &p.Promotion, forks); err != nil {
+	if err := x.end(forksOf(f.cut, x.index), claims, now); err != nil {
 		return err
 	}
 	return f.store.SetMeta(store.MetaCluster, account)

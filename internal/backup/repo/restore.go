@@ -71,7 +71,7 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err != nil {
 		return to, err
 	}
-	if err := x.end(forksOf(cut, x.index), now); err != nil {
+	if err := x.end(forksOf(cut, x.index), backup.EncodeClaims(x.claims), now); err != nil {
 		return to, err
 	}
 	return to, s.SetMeta(store.MetaCluster, account)
@@ -84,7 +84,7 @@ func (r *Repository) loadSnapshot(ctx context.Context, s *store.Store, from Snap
 		return nil, err
 	}
 	err = r.readSnapshot(ctx, from, func(in io.Reader) (err error) {
-		x.account, err = backup.LoadSorting(ctx, in, s, r.buffers.sort)
+		x.account, x.claims, err = backup.LoadSorting(ctx, in, s, r.buffers.sort)
 		return err
 	})
 	if err != nil {
@@ -128,13 +128,14 @@ type replay struct {
 	store   *store.Store
 	index   []space.SnapshotInfo
 	account *backup.Account
+	claims  []space.ClaimSet // for each partition
 	// absent reports the spaces that were dropped too soon after the cut to be in the snapshot.
 	absent func(space.ID) bool
 
 	next []datapump.Section // for each partition, what has not been written yet
 	// queued is the size of those changes, and pinned that of the objects which they may alias.
 	queued, pinned int
-	failed         error // of a flush
+	failed         error // of a flush, or of a claim
 
 	// The log decides which spaces exist, since only it is exact. The rest is from the last account.
 	altered []space.Change
@@ -143,7 +144,7 @@ type replay struct {
 
 // begin sets each partition to the snapshot's position.
 func (x *replay) begin() error {
-	if len(x.index) != x.account.Partitions() {
+	if len(x.index) != x.account.Partitions() || len(x.index) != len(x.claims) {
 		return fmt.Errorf("%w: the index of the snapshot has %d partitions, not %d", backup.ErrDamaged, len(x.index), x.account.Partitions())
 	}
 	x.absent = x.account.Dropped()
@@ -188,6 +189,7 @@ func (x *replay) adder(ctx context.Context) func(space.PartitionID, *space.Chang
 		if x.failed != nil {
 			return
 		}
+		x.failed = x.claims[p].Apply(c)
 		if x.add(p, c, zero); c.More == 0 && x.queued >= applyBytes {
 			x.failed = x.flush(ctx)
 		}
@@ -233,14 +235,18 @@ func (x *replay) updateAccount() error {
 	return x.account.Update(latest)
 }
 
-// end gives the partitions their final positions, and moves their clocks on to now.
-func (x *replay) end(forks []Fork, now time.Time) error {
+// end gives the partitions their final positions and their claims, and moves their clocks on to now.
+func (x *replay) end(forks []Fork, claims [][]byte, now time.Time) error {
+	positions := make([]space.Position, len(x.index))
 	for p, info := range x.index {
 		s, at := &x.next[p], forks[p].Position()
-		s.History, s.Through = at.History, at.Seq
+		s.History, s.Through, positions[p] = at.History, at.Seq, at
 		if info.Zero != 0 {
 			s.Clock = max(s.Clock, space.Time(now.UnixNano()-info.Zero))
 		}
 	}
-	return x.setMarks()
+	if err := x.setMarks(); err != nil {
+		return err
+	}
+	return backup.LeaveClaims(x.store, positions, claims)
 }

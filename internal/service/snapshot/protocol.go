@@ -50,6 +50,7 @@ const (
 	OpAbort  Op = 10 // Cut: resume and discard it in all groups
 
 	OpElements Op = 11 // for users too, from space.LevelStructures on: see elements.go
+	OpClaims   Op = 12 // for users too, from space.LevelSharedCalls on: see claims.go
 )
 
 // Request is a request about a snapshot.

@@ -83,6 +83,8 @@ func (s *Server) read(ctx context.Context, q *snapshot.Request) (*snapshot.Reply
 		err = r.scan(ctx)
 	case snapshot.OpElements:
 		err = r.elements()
+	case snapshot.OpClaims:
+		err = r.claims()
 	}
 	// A cut that was dropped meanwhile has read as empty.
 	if _, _, lost := s.registry.Renew(q.Ticket); lost != "" {
@@ -137,6 +139,19 @@ func (r *snapshotRead) describe() error {
 			return &space.Error{Code: space.CodeInvalid, Detail: "a partition is named twice"}
 		}
 	}
+	return nil
+}
+
+func (r *snapshotRead) claims() error {
+	if len(r.Partitions) != 1 {
+		return &space.Error{Code: space.CodeInvalid, Detail: "claims are read from one partition at a time"}
+	}
+	c, err := r.capture(r.Partitions[0], r.Space)
+	if err != nil {
+		return err
+	}
+	claims, next := c.EncodeClaims(r.Space, space.Seq(r.From.Order), snapshot.ClaimPageBytes)
+	r.reply.Partial, r.reply.Next.Order = claims, uint64(next)
 	return nil
 }
 

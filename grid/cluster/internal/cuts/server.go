@@ -73,7 +73,7 @@ func (s *Server) Answer(ctx context.Context, q *snapshot.Request) (*snapshot.Rep
 	case snapshot.OpRelease:
 		s.registry.Release(q.Tickets...)
 		return &snapshot.Reply{}, nil
-	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements:
+	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements, snapshot.OpClaims:
 		return s.read(ctx, q)
 	}
 	return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("unknown request %d about a snapshot", q.Op)}

@@ -45,6 +45,8 @@ func (c caller) snapshot(ctx context.Context, q *snapshot.Request, ask askSnapsh
 		}
 	case snapshot.OpGet, snapshot.OpElements:
 		err = c.mayGet(ctx, q.Keys)
+	case snapshot.OpClaims:
+		err = cmp.Or(err, c.whole(ctx, access.Read, q.Space))
 	case snapshot.OpScan:
 		return c.scanSnapshot(ctx, q, ask)
 	default:

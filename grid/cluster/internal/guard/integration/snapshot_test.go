@@ -25,11 +25,12 @@ func (s *sweep) snapshots(member *rpc.Remote) {
 	try(snapshot.Request{Op: snapshot.OpGet, Keys: []snapshot.Key{{Space: s.id, Key: []byte(accesstest.Key)}}}, access.Read, s.role.OnKey)
 	try(snapshot.Request{Op: snapshot.OpScan, Query: snapshot.Query{Space: s.id}}, access.Read, s.role.OnSome)
 	try(snapshot.Request{Op: snapshot.OpScan, Query: snapshot.Query{Space: s.id, Spec: []byte{0}}}, access.Read, s.role.OnAll)
+	try(snapshot.Request{Op: snapshot.OpClaims, Query: snapshot.Query{Space: s.id}}, access.Read, s.role.OnAll)
 	for op := range snapshot.Op(32) {
 		switch {
 		case slices.Contains([]snapshot.Op{snapshot.OpRenew, snapshot.OpRelease, snapshot.OpProbe}, op):
 			try(snapshot.Request{Op: op}, access.LoggedIn, 0)
-		case !slices.Contains([]snapshot.Op{snapshot.OpTake, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements}, op):
+		case !slices.Contains([]snapshot.Op{snapshot.OpTake, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements, snapshot.OpClaims}, op):
 			try(snapshot.Request{Op: op}, 0, 0)
 		}
 	}
