@@ -25,12 +25,14 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/timed"
 )
 
 const (
 	accounts      = 100
 	callers       = 4
 	transferPause = 20 * time.Millisecond
+	timedPause    = 200 * time.Millisecond
 	killPause     = 6 * time.Second
 	// faultTime is how long leaders are killed, before the bucket is away and after.
 	faultTime = 25 * time.Second
@@ -41,6 +43,7 @@ const (
 var (
 	away     = flag.Duration("backups.away", time.Minute, "how long the bucket does not answer")
 	restores = flag.Int("backups.restores", 20, "the number of times to restore to")
+	seed     = flag.Uint64("backups.seed", 1, "seeds the leases, the delays and the jumps of the clocks")
 )
 
 // entry is an account, or the receipt that a transfer writes in the same transaction.
@@ -55,25 +58,43 @@ type transfer struct {
 	begun, acknowledged time.Time // acknowledged is zero if it failed, or if its outcome is unknown
 }
 
-// Transfers across partitions run while leaders are killed and the bucket is away. A restore to any time, into
-// another number of members, has a sum of 0, the transfers that were acknowledged before, and none that began
-// after. Damage is found by name, and wrong settings are named.
+// history is the clients' record of a grid that was backed up.
+type history struct {
+	transfers []transfer
+	timed     *timed.Workload
+	jumps     []*timed.Jump
+}
+
+// drawTime returns a time of a backup that is outside the jumps of the clocks.
+func (h *history) drawTime(from, until time.Time) time.Time {
+	for {
+		at := from.Add(rand.N(until.Sub(from)))
+		if !slices.ContainsFunc(h.jumps, func(j *timed.Jump) bool { return j.Covers(at) }) {
+			return at
+		}
+	}
+}
+
+// Transfers across partitions run while clocks jump and return, leaders are killed and the bucket is away. A restore to
+// any time outside a jump, into another number of members and within their memory limit, has a sum of 0, the transfers
+// that were acknowledged before, and none that began after. Leases, locks, claims and delays keep their end. Damage is found by name, and wrong settings are named.
 func TestRestoresUnderFaults(t *testing.T) {
 	s3 := startS3(t)
 	url := s3.url("shop")
-	var transfers []transfer
+	var h *history
 	// Grids use the same addresses, so each one ends, with its subtest, before the next begins.
-	if !t.Run("transfers", func(t *testing.T) { transfers = backUpTransfers(t, s3, url) }) {
+	if !t.Run("transfers", func(t *testing.T) { h = backUpTransfers(t, s3, url) }) {
 		return
 	}
-	spans := listOneSpan(t, url)
-	from := spans[0].Snapshots[0].At
-	t.Logf("%d transfers, %d snapshots in %s", len(transfers), len(spans[0].Snapshots), spans[0].Until.Sub(from))
+	spans := listSpans(t, url)
+	from, until := spans[0].Snapshots[0].At, spans[len(spans)-1].Until
+	t.Logf("%d transfers, %d snapshots in %s", len(h.transfers), len(spans.Snapshots()), until.Sub(from))
 	for i := range *restores {
-		at, members := from.Add(rand.N(spans[0].Until.Sub(from))), []int{1, 2, 1, 4, 5}[i%5]
+		at, members, memory := h.drawTime(from, until), []int{1, 2, 1, 4, 5}[i%5], leastMemory<<rand.IntN(2)
 		t.Run(fmt.Sprintf("%s into %d", at.Sub(from).Round(time.Millisecond), members), func(t *testing.T) {
-			s := newStage(t, members, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano))
-			audit(t, s, at, transfers, slack)
+			s := newStage(t, members, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano), "--max-memory", strconv.Itoa(memory))
+			h.audit(t, s, at, slack)
+			s.checkMemory(t, memory)
 			if warnings := regexp.MustCompile(`.*level=(WARN|ERROR).*`).FindAllString(s.logs(t), -1); len(warnings) > members {
 				t.Errorf("%d warnings, such as %s", len(warnings), warnings[0])
 			}
@@ -83,20 +104,21 @@ func TestRestoresUnderFaults(t *testing.T) {
 	t.Run("damage", func(t *testing.T) { damage(t, s3, url, spans[0].Snapshots[0].Log) })
 }
 
-// The short form backs up to a directory while one leader is killed. A restore to the middle has a sum of 0,
-// and a restore to the end also has every acknowledged transfer. How exact the middle is depends on the
-// machine's load, so only the long form checks that.
+// The short form backs up to a directory while the clocks jump once and one leader is killed. A restore to a time
+// after the jump has a sum of 0, and what was acknowledged during the jump. A restore to the end has everything. How exact
+// the time is depends on the machine's load, so only the long form checks that.
 func TestRestoresFromADirectory(t *testing.T) {
 	t.Setenv("BACKUP_KEY", encryptionKey)
 	url := "file://" + t.TempDir() + "?encryption-key=env:BACKUP_KEY"
-	var transfers []transfer
+	var h *history
 	if !t.Run("transfers", func(t *testing.T) {
 		s := newSource(t)
 		load := s.startTransfers(t, url)
 		load.awaitProgress(t)
+		load.jump(t, s, url)
 		s.restart(t, s.Busiest(s.Leading(t.Context())))
 		load.awaitProgress(t)
-		transfers = load.finish()
+		h = load.finish()
 		_, err := s.backup(t, "now", "b")
 		must(t, err)
 	}) {
@@ -104,21 +126,25 @@ func TestRestoresFromADirectory(t *testing.T) {
 	}
 	_, err := backup(t, "verify", "--from", url)
 	must(t, err)
-	span := listOneSpan(t, url)[0]
+	spans := listSpans(t, url)
 	t.Run("middle", func(t *testing.T) {
-		at := span.Until.Add(-span.Until.Sub(span.Snapshots[0].At) / 2)
-		audit(t, newStage(t, 1, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano)), at, transfers, patience)
+		jump := h.jumps[0]
+		at := jump.Until.Add(spans[len(spans)-1].Until.Sub(jump.Until) / 2)
+		s := newStage(t, 1, "--restore-from", url, "--restore-to", at.Format(time.RFC3339Nano), "--max-memory", strconv.Itoa(leastMemory))
+		h.audit(t, s, at, at.Sub(jump.Until)+slack)
+		s.checkMemory(t, leastMemory)
 	})
 	t.Run("end", func(t *testing.T) {
-		audit(t, newStage(t, 2, "--restore-from", url, "--groups", "2"), time.Now(), transfers, 0)
+		h.audit(t, newStage(t, 2, "--restore-from", url, "--groups", "2"), time.Now(), 0)
 	})
 }
 
-// listOneSpan returns the catalog of a backup, which must have no gaps.
-func listOneSpan(t *testing.T, url string) (spans repo.Catalog) {
+// listSpans returns the catalog of a backup, whose spans must have ended only at steps of the clock.
+func listSpans(t *testing.T, url string) (spans repo.Catalog) {
 	listed, err := backup(t, "list", "--from", url, "-o", "json")
 	must(t, err)
-	if must(t, json.Unmarshal([]byte(listed), &spans)); len(spans) != 1 {
+	must(t, json.Unmarshal([]byte(listed), &spans))
+	if slices.ContainsFunc(spans[:len(spans)-1], func(s repo.Span) bool { return !s.Stepped }) {
 		t.Fatalf("the changelogs have outlasted the faults, and yet there are gaps: %s", listed)
 	}
 	return spans
@@ -127,6 +153,8 @@ func listOneSpan(t *testing.T, url string) (spans repo.Catalog) {
 // transferLoad makes transfers in the background.
 type transferLoad struct {
 	*labtest.Load
+	history
+	due          []*timed.Jump
 	made         [callers][]transfer
 	acknowledged atomic.Int64
 }
@@ -139,7 +167,12 @@ func (s stage) startTransfers(t *testing.T, url string) *transferLoad {
 	must(t, err)
 	s.addBackup(t, url, "--every", "30s", "--keep", "1h")
 
-	l := &transferLoad{Load: labtest.NewLoad(t)}
+	l := &transferLoad{Load: labtest.NewLoad(t), history: history{timed: timed.New(*seed)}}
+	l.due = []*timed.Jump{l.timed.DrawJump(), l.timed.DrawJump()}
+	l.Repeat(timedPause, func(int) error {
+		_ = l.timed.Step(t.Context(), g) // the workload records a failure
+		return nil
+	})
 	for c := range callers {
 		l.Repeat(transferPause, func(n int) error {
 			x := transfer{id: fmt.Sprintf("receipt-%d-%d", c, n), begun: time.Now()}
@@ -165,15 +198,24 @@ func (l *transferLoad) awaitProgress(t *testing.T) {
 	})
 }
 
-// finish stops the load and returns its transfers.
-func (l *transferLoad) finish() []transfer {
-	l.Stop()
-	return slices.Concat(l.made[:]...)
+// jump sets the clocks wrong for some transfers.
+func (l *transferLoad) jump(t *testing.T, s stage, url string) {
+	j := l.due[len(l.jumps)]
+	j.Run(t, s.Lab, openRepository(t, url), func() { l.awaitProgress(t) })
+	l.jumps = append(l.jumps, j)
 }
 
-func backUpTransfers(t *testing.T, s3 *s3Server, url string) []transfer {
+// finish stops the load and returns its record.
+func (l *transferLoad) finish() *history {
+	l.Stop()
+	l.transfers = slices.Concat(l.made[:]...)
+	return &l.history
+}
+
+func backUpTransfers(t *testing.T, s3 *s3Server, url string) *history {
 	s := newSource(t)
 	load := s.startTransfers(t, url)
+	load.jump(t, s, url)
 	resizing := labtest.Resize(t, s.Lab)
 	s.killLeaders(t, func() bool { return false })
 	gone := time.Now()
@@ -182,12 +224,14 @@ func backUpTransfers(t *testing.T, s3 *s3Server, url string) []transfer {
 	back := time.Now()
 	must(t, s3.process.Signal(syscall.SIGCONT))
 	s.killLeaders(t, resizing)
+	load.jump(t, s, url)
+	load.awaitProgress(t)
 	all := load.finish()
 	_, err := s.backup(t, "now", "b")
 	must(t, err)
 
 	var slowest time.Duration
-	for _, x := range all {
+	for _, x := range all.transfers {
 		if x.begun.After(gone) && x.begun.Before(back) {
 			slowest = max(slowest, x.acknowledged.Sub(x.begun))
 		}
@@ -233,8 +277,10 @@ func (s stage) restart(t *testing.T, m *lab.Member) {
 	await(t, "all replicas vote", s.Whole)
 }
 
-func audit(t *testing.T, s stage, at time.Time, transfers []transfer, limit time.Duration) {
-	bank, err := grid.OpenSpace[entry](t.Context(), s.dial(t), "bank")
+func (h *history) audit(t *testing.T, s stage, at time.Time, limit time.Duration) {
+	g := s.dial(t)
+	h.timed.Audit(t, g, at, limit)
+	bank, err := grid.OpenSpace[entry](t.Context(), g, "bank")
 	must(t, err)
 	sum, has := int64(0), map[string]bool{}
 	for e, err := range bank.Query(t.Context(), nil) {
@@ -245,7 +291,7 @@ func audit(t *testing.T, s stage, at time.Time, transfers []transfer, limit time
 		t.Errorf("the sum is %d", sum)
 	}
 	var worst time.Duration
-	for _, x := range transfers {
+	for _, x := range h.transfers {
 		if has[x.id] {
 			worst = max(worst, x.begun.Sub(at))
 		} else if !x.acknowledged.IsZero() {

@@ -15,6 +15,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/backup/location"
+	"github.com/spacegrid/spacegrid/internal/backup/repo"
+	"github.com/spacegrid/spacegrid/internal/connect/broker"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
@@ -111,6 +114,12 @@ func (s stage) backup(t testing.TB, args ...string) (string, error) {
 func backup(t testing.TB, args ...string) (string, error) {
 	out, err := labtest.Run(t.Context(), binarytest.Path(t), append([]string{"backup"}, args...)...)
 	return string(out), err
+}
+
+func openRepository(t testing.TB, url string) *repo.Repository {
+	r, err := location.Opener{Secrets: broker.Secrets{LookupEnv: os.LookupEnv}}.Open(url)
+	must(t, err)
+	return r
 }
 
 // addBackup defines a backup and waits for a snapshot.

@@ -53,7 +53,7 @@ type failover struct {
 // failOver kills the primary under load, promotes the standby, recovers the tail, and lets the old site rejoin. It returns the
 // number of the load's entries in the tail.
 func (s *stage) failOver(mode traffic, trimmed bool) (lost int) {
-	began := time.Now()
+	began, items := time.Now(), s.jumpClocks()
 	var o loadOptions
 	if mode == busy {
 		o.far = s.dial(s.primary, s.standby)
@@ -78,6 +78,7 @@ func (s *stage) failOver(mode traffic, trimmed bool) (lost int) {
 	until, serving := f.promote(mode)
 	f.resumed = s.observe(s.client)
 	s.audit("after the promotion", f.load.ledger, f.resumed, func(c call) bool { return c.acknowledged.Before(until) || c.begun.After(killed) })
+	s.auditTimed(items)
 	rows := s.rows()
 
 	must(s, f.old.StartAll())
@@ -91,6 +92,7 @@ func (s *stage) failOver(mode traffic, trimmed bool) (lost int) {
 	}
 	f.resumeTable(rows)
 	s.rejoin(f.old)
+	s.dropTimed()
 	for i := range f.tail {
 		if e := f.tail[i].Entry; e != nil && judged(e.Space) {
 			lost++
@@ -175,6 +177,7 @@ func (f *failover) repeatRevocation() {
 
 // recoverAll recovers a tail that has no conflict. The sites must then be equal.
 func (f *failover) recoverAll() {
+	f.finishHeldJobs()
 	f.mustRun(f.primary, "site", "recover", f.file, "--dry-run")
 	f.wantUnchanged("a dry run")
 	f.mustRun(f.primary, "site", "recover", f.file)
@@ -185,6 +188,25 @@ func (f *failover) recoverAll() {
 	f.resumed = now
 	f.mustRun(f.primary, "site", "recover", f.file)
 	f.wantUnchanged("a second recovery")
+}
+
+// finishHeldJobs acknowledges the jobs that were running at the fork and have finished in the tail. They are still claimed, so
+// their lines would be conflicts, and are deleted from the file.
+func (f *failover) finishHeldJobs() {
+	text, err := os.ReadFile(f.file)
+	must(f, err)
+	var kept []byte
+	for i, line := range slices.Collect(bytes.Lines(text)) {
+		if e := f.tail[i].Entry; e != nil && e.Space == jobSpace && e.Fork != nil && e.Lost == nil {
+			claim, _ := f.load.claims.Load(f.tail[i].key())
+			if held, ok := claim.(*grid.Claim); ok && held.Ack(f.Context()) == nil {
+				continue
+			}
+		}
+		kept = append(kept, line...)
+	}
+	must(f, os.WriteFile(f.file, kept, 0o600))
+	f.resumed = f.observe(f.client)
 }
 
 func (f *failover) wantUnchanged(by string) {

@@ -66,6 +66,8 @@ type load struct {
 	calls  context.Context
 	cancel context.CancelFunc
 
+	// claims has the *grid.Claim of each job, by "space/key".
+	claims sync.Map
 	// keepSpaces ends the drops.
 	keepSpaces atomic.Bool
 
@@ -244,6 +246,7 @@ func (l *load) transfer(r *rand.Rand) write {
 func (l *load) finishJob(ctx context.Context, label string) error {
 	claim, err := l.g.Claim(ctx, jobSpace, label, grid.ClaimOptions{Lease: time.Hour})
 	if err == nil {
+		l.claims.Store(jobSpace+"/"+label, claim)
 		err = claim.Ack(ctx)
 	}
 	if errors.Is(err, grid.ErrNotFound) || errors.Is(err, grid.ErrFenced) { // the job was in a tail, or the claim is of the old site

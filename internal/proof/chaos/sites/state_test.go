@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/timed"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
@@ -86,7 +87,7 @@ func readState(ctx context.Context, g *grid.Grid) (state, error) {
 
 // judged reports whether a space has entries that stay.
 func judged(name string) bool {
-	return !strings.HasPrefix(name, "spacegrid.") && name != briefSpace && name != fillerSpace
+	return !strings.HasPrefix(name, "spacegrid.") && name != briefSpace && name != fillerSpace && name != timed.Space
 }
 
 func (s state) add(name string, e *space.Entry) error {

@@ -12,7 +12,7 @@ import (
 )
 
 // Switches back and forth lose and double nothing. The table equals the grid and the topic has each change once, both without a
-// resync, and no client is restarted.
+// resync, and no client is restarted. Leases, locks, claims and delays keep their end, although the clocks have jumped before.
 func TestSwitches(t *testing.T) {
 	s := newStage(t, newS3(t))
 	s.addTable()
@@ -21,6 +21,7 @@ func TestSwitches(t *testing.T) {
 
 // switchUnderLoad makes some switches in one round, and judges it. k may be nil.
 func (s *stage) switchUnderLoad(count int, k *topic) {
+	items := s.jumpClocks()
 	l := s.startLoad(s.client, newLedger(), loadOptions{far: s.dial(s.primary, s.standby), drops: true})
 	s.mustRun(s.primary, "user", "add", "guest0", "read:default")
 	for i := range count {
@@ -36,10 +37,12 @@ func (s *stage) switchUnderLoad(count int, k *topic) {
 		}
 		s.changeRoles()
 		s.Logf("switch %d: %s serves after %s", i+1, s.primary.name, time.Since(began).Round(time.Millisecond))
+		s.auditTimed(items)
 		if s.hasUser(gone) || !s.hasUser(added) {
 			s.Fatalf("%s has other users than %s had", s.primary.name, s.standby.name)
 		}
 	}
+	s.dropTimed()
 	l.keepSpaces.Store(true) // a drop makes a verification start again
 	l.awaitProgress()
 	s.awaitFollowing(s.standby)
