@@ -17,8 +17,8 @@ const (
 	// A drawn duration is at most brief or at most long, with equal chances. So some end during a test, and others outlast it.
 	brief = 20 * time.Second
 	long  = time.Hour
-	// largeBytes is the size of the largest value.
-	largeBytes = 512 << 10
+	// largeBytes is the size of the largest value. A run of ten minutes then fits into the least memory of a restore.
+	largeBytes = 128 << 10
 )
 
 // kind is what an item is.
