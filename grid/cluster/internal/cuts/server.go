@@ -19,6 +19,8 @@ type Node interface {
 	Leading(g control.GroupID) (Replica, *group.Leadership, error)
 	// NoteRead records, for eviction, that an entry was read.
 	NoteRead(g control.GroupID, get *rpc.Get)
+	// ZeroAt returns the zero point for a partition whose clock reads so much now, and which has recorded another.
+	ZeroAt(clock space.Time, recorded int64) int64
 }
 
 // Replica is a member's replica of one group.
@@ -71,7 +73,7 @@ func (s *Server) Answer(ctx context.Context, q *snapshot.Request) (*snapshot.Rep
 	case snapshot.OpRelease:
 		s.registry.Release(q.Tickets...)
 		return &snapshot.Reply{}, nil
-	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements:
+	case snapshot.OpRenew, snapshot.OpDescribe, snapshot.OpGet, snapshot.OpScan, snapshot.OpElements, snapshot.OpClaims:
 		return s.read(ctx, q)
 	}
 	return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("unknown request %d about a snapshot", q.Op)}
