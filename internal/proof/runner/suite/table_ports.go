@@ -133,6 +133,11 @@ func redisPort() []Suite {
 			parts: cutAll(byTest(8*minute, "TestLibraries", "TestNoJobIsLost")),
 		},
 		{
+			Name: "openapi-clients", About: "generate TypeScript and Java clients from the OpenAPI document, and compile them",
+			Kind: Long, Needs: []Need{node, java, maven}, Cores: Computes, Usual: 2 * minute,
+			steps: runs(proof(chaos+"openapi", "", uncached+"-openapi.generate")),
+		},
+		{
 			Name: "redis-data", About: "move `KEYS` from Redis and from Valkey into three members and back, and measure the importer's memory",
 			Kind: Long, Needs: []Need{redis, valkey}, Cores: Computes, Usual: 8 * minute, Builds: binary,
 			steps: runs(proof(chaos+"redisdata", "", uncached+"-redisdata.keys=$(KEYS)")),
