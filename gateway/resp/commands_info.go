@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -133,6 +134,7 @@ func infoMemory(cs *connState, b *strings.Builder) {
 	infoLine(b, "used_memory_dataset", cs.countedMemory())
 	infoLine(b, "maxmemory", limit)
 	infoLine(b, "maxmemory_human", megabytes(limit))
+	infoLine(b, "maxmemory_effective", cmp.Or(cs.effectiveMemory(), limit))
 	infoLine(b, "maxmemory_policy", policy.String())
 	infoLine(b, "mem_allocator", "go")
 	infoLine(b, "mem_clients_normal", cs.commands.stats().BufferBytes)

@@ -63,6 +63,14 @@ func (cs *connState) countedMemory() uint64 {
 	return 0
 }
 
+// effectiveMemory returns the bytes at which the selected database's policy acts, or 0 if it has no limit with a policy.
+func (cs *connState) effectiveMemory() uint64 {
+	if e := engine.Host(cs.commands.grid).Eviction(); e != nil {
+		return uint64(e.Limit(cs.memoryDefinition().ID))
+	}
+	return 0
+}
+
 // evictedKeys returns how many entries this member's replicas have evicted since it started.
 func (h *Commands) evictedKeys() uint64 {
 	if e := engine.Host(h.grid).Eviction(); e != nil {

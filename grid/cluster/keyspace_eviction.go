@@ -25,6 +25,8 @@ func (k memberKeyspace) Use(ctx context.Context, id space.ID, key []byte) (idle 
 
 func (k memberKeyspace) Counted(id space.ID) int64 { return k.n.capacity.Evictor.Counted(id) }
 
+func (k memberKeyspace) Limit(id space.ID) int64 { return k.n.capacity.Evictor.Limit(id) }
+
 func (k memberKeyspace) Evicted() (total uint64) {
 	spaces := k.n.Cluster.State().Spaces
 	for i := range spaces {

@@ -17,6 +17,8 @@ type Eviction interface {
 	Use(ctx context.Context, id space.ID, key []byte) (idle time.Duration, frequency uint8, err error)
 	// Counted returns the bytes that count against the limit of a space with an eviction policy.
 	Counted(id space.ID) int64
+	// Limit returns the bytes at which the policy of a space acts. It is below the space's limit if a member has no room.
+	Limit(id space.ID) int64
 	// Evicted returns how many entries the member's replicas have evicted since it started, in all spaces.
 	Evicted() uint64
 }

@@ -49,6 +49,7 @@ type Evictor struct {
 	due    chan struct{} // capacity 1
 	passed wake.Notifier // signals the end of a pass over all pools
 	uses   useSender
+	rooms  cacheRooms
 
 	counting sync.Mutex // guards evicted and evictedTotal
 	evicted  map[space.ID]uint64
@@ -79,7 +80,7 @@ func (e *Evictor) Admit(ctx context.Context, h *group.Group, home space.Partitio
 // hasRoomToDrain reports whether a space is within drainUntil.
 func (e *Evictor) hasRoomToDrain(id space.ID) bool {
 	pool := e.spaces().poolOf[id]
-	return pool != nil && e.measure(pool).estimate <= pool.percent(drainUntil)
+	return pool != nil && e.count(pool).estimate <= pool.percent(drainUntil)
 }
 
 // Crowded accounts for operations that are about to run, and returns those of their spaces that are above evictHold.
@@ -116,12 +117,13 @@ func (e *Evictor) spend(pool *memoryPool, bytes int64) bool {
 	if pool.credit.Add(-bytes) >= 0 {
 		return true
 	}
-	used := e.measure(pool).estimate
-	pool.credit.Store(min(pool.limit/creditDivisor, pool.percent(evictHold)-used))
-	if used > pool.percent(evictFrom) && pool.policy.Deletes() {
+	use := e.measure(pool)
+	left := pool.holdAt(use) - use.estimate
+	pool.credit.Store(min(use.limit/creditDivisor, left))
+	if use.estimate > use.percent(evictFrom) && pool.policy.Deletes() {
 		wake.Signal(e.due)
 	}
-	return used <= pool.percent(evictHold)
+	return left >= 0
 }
 
 func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) error {
@@ -133,16 +135,17 @@ func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) e
 		if pool == nil {
 			return nil
 		}
-		used := e.measure(pool).estimate
+		use := e.measure(pool)
+		used := use.estimate
 		switch {
-		case used <= pool.percent(evictHold):
+		case used <= pool.holdAt(use):
 			return nil
 		case !pool.policy.Deletes():
 			return rpc.NoRoom(pool.full()+", and has the policy "+pool.policy.String(), "delete entries, raise the limit, or choose a policy that evicts")
 		case pool == tried && pool.exhausted.Load():
 			return rpc.NoRoom(pool.full()+", and has no entry that the policy "+pool.policy.String()+" may evict", "delete entries, raise the limit, or choose another policy")
 		case ctx.Err() != nil, pool == tried && used >= before && !backoff.Pause(ctx, evictAgain):
-			return &space.Error{Code: space.CodeFull, Detail: pool.full() + ", and eviction is behind", Hint: "nothing was changed; try again, or raise the limit"}
+			return &space.Error{Code: space.CodeFull, Detail: pool.fullAt(use) + ", and eviction is behind", Hint: "nothing was changed; try again, or raise the limit"}
 		}
 		passed := e.passed.Changed()
 		wake.Signal(e.due)
@@ -156,6 +159,7 @@ func (e *Evictor) awaitRoom(ctx context.Context, id space.ID, until time.Time) e
 
 // Check starts the eviction if any pool may need it. Leaders call it in each round, for growth that no write has announced.
 func (e *Evictor) Check() {
+	e.rooms.expire()
 	if slices.ContainsFunc(e.spaces().pools, func(pool *memoryPool) bool { return pool.policy.Deletes() }) {
 		wake.Signal(e.due)
 	}
@@ -172,7 +176,7 @@ func (e *Evictor) run() {
 		}
 		for _, pool := range e.spaces().pools {
 			use := e.measure(pool)
-			if !pool.policy.Deletes() || use.estimate <= pool.percent(evictFrom) {
+			if !pool.policy.Deletes() || use.estimate <= use.percent(evictFrom) {
 				pool.exhausted.Store(false)
 				pool.leftToOthers = time.Time{}
 				continue
@@ -191,7 +195,7 @@ func (e *Evictor) run() {
 func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample) (_ []eviction.Sample, proposed bool) {
 	ctx, cancel := context.WithTimeout(e.n.Ctx, evictTime)
 	defer cancel()
-	excess := int64(float64(use.local) * (1 - float64(pool.percent(evictTo))/float64(use.estimate)))
+	excess := int64(float64(use.local) * (1 - float64(use.percent(evictTo))/float64(use.estimate)))
 	plan := eviction.PlanFor(max(excess, 1), use.local, use.entries)
 	ownOnly := !pool.leftToOthers.IsZero() && time.Since(pool.leftToOthers) > evictPatience
 	complete := !ownOnly
@@ -205,7 +209,7 @@ func (e *Evictor) pass(pool *memoryPool, use poolUse, samples []eviction.Sample)
 	pool.exhausted.Store(complete && len(samples) == 0)
 	proposed = e.propose(ctx, eviction.Choose(pool.policy, samples, plan))
 	switch {
-	case proposed || ownOnly || use.estimate <= pool.percent(evictHold):
+	case proposed || ownOnly || use.estimate <= use.percent(evictHold):
 		pool.leftToOthers = time.Time{}
 	case pool.leftToOthers.IsZero() && len(samples) > 0:
 		pool.leftToOthers = time.Now()

@@ -40,6 +40,7 @@ type poolUse struct {
 	entries int   // in the same
 	// estimate extends local to all partitions. It is exact where every member holds every partition.
 	estimate int64
+	limit    int64 // see Evictor.limitOf
 }
 
 // trackedSpace is a space whose policy is LRU or LFU.
@@ -58,6 +59,7 @@ func (e *Evictor) spaces() *evictingSpaces {
 			return old
 		}
 		if s := e.spacesOf(state, old); e.cached.CompareAndSwap(old, s) {
+			e.measureRoom(s) // so that a new limit is lowered from the first write on
 			return s
 		}
 	}
@@ -105,12 +107,28 @@ func (e *Evictor) track(def *space.Definition, old *evictingSpaces) (t trackedSp
 // Counted returns the bytes that count against the limit of a space with an eviction policy, and 0 for any other.
 func (e *Evictor) Counted(id space.ID) int64 {
 	if pool := e.spaces().poolOf[id]; pool != nil {
-		return e.measure(pool).estimate
+		return e.count(pool).estimate
 	}
 	return 0
 }
 
-func (e *Evictor) measure(pool *memoryPool) (use poolUse) {
+// Limit returns the bytes at which the eviction policy of a space acts, and 0 if it has none. That is less than the
+// space's own limit if a member has no room for it.
+func (e *Evictor) Limit(id space.ID) int64 {
+	if pool := e.spaces().poolOf[id]; pool != nil {
+		return e.limitOf(pool)
+	}
+	return 0
+}
+
+func (e *Evictor) measure(pool *memoryPool) poolUse {
+	use := e.count(pool)
+	use.limit = e.limitOf(pool)
+	return use
+}
+
+// count is measure without the limit.
+func (e *Evictor) count(pool *memoryPool) (use poolUse) {
 	for _, def := range pool.spaces {
 		bytes, entries, partitions := e.charge(def.ID)
 		use.local, use.entries = use.local+bytes, use.entries+entries
@@ -136,6 +154,24 @@ func (e *Evictor) charge(id space.ID) (bytes int64, entries, partitions int) {
 
 func (p *memoryPool) percent(n int64) int64 { return p.limit / 100 * n }
 
+func (u poolUse) percent(n int64) int64 { return u.limit / 100 * n }
+
+// holdAt returns the use above which writes wait. With nothing to evict, only the pool's own limit holds them.
+func (p *memoryPool) holdAt(use poolUse) int64 {
+	if p.exhausted.Load() {
+		return p.percent(evictHold)
+	}
+	return use.percent(evictHold)
+}
+
+// fullAt is full for a limit that may have been lowered.
+func (p *memoryPool) fullAt(use poolUse) string {
+	if use.limit < p.limit {
+		return fmt.Sprintf("the cache has reached the %d bytes that --max-memory leaves for it", use.limit)
+	}
+	return p.full()
+}
+
 // full says that the pool is at its limit.
 func (p *memoryPool) full() string {
 	if p.spaces[0].SharedLimit {
@@ -148,7 +184,7 @@ func (p *memoryPool) full() string {
 func (e *Evictor) LimitsWithoutEviction() (uses []overview.LimitUse) {
 	for _, pool := range e.spaces().pools {
 		if first := pool.spaces[0]; !pool.policy.Deletes() && len(uses) < overview.MaxSpaces {
-			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.measure(pool).estimate, Limit: pool.limit})
+			uses = append(uses, overview.LimitUse{Space: first.Name, Shared: first.SharedLimit, Used: e.count(pool).estimate, Limit: pool.limit})
 		}
 	}
 	return uses

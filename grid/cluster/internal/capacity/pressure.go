@@ -27,6 +27,8 @@ type pressure struct {
 	Member control.MemberID `json:"member"`
 	Memory budget.Level     `json:"memory"`
 	Disk   budget.Level     `json:"disk"`
+	// CacheRoom is the member's room for caches if that is less than their limits, and otherwise 0.
+	CacheRoom int64 `json:"cache_room,omitempty"`
 
 	until time.Time // zero for this member's own
 }
@@ -95,6 +97,7 @@ func (n *Manager) answerPressure(body []byte) ([]byte, error) {
 		if known && p.Member != n.ID {
 			p.until = time.Now().Add(pressureTime)
 			n.pressures.set(p)
+			n.Evictor.rooms.set(p.Member, p.CacheRoom)
 		}
 		return known
 	})
@@ -117,7 +120,7 @@ type sentPressure struct {
 
 // send tells p to the members that have not heard it lately. It does not block.
 func (s *pressureSender) send(ctx context.Context, p pressure) {
-	state, short := s.n.Cluster.State(), p.level() >= budget.Full
+	state, short := s.n.Cluster.State(), p.level() >= budget.Full || p.CacheRoom > 0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !short && len(s.peers) == 0 || state.Level < space.LevelOnePhase {

@@ -75,6 +75,7 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 		limits.DiskReserve, m.own.Disk = disk.Mark(), disk.Level(was.Disk)
 		r.keepBallast(disk)
 	}
+	m.measureCacheRoom()
 	limits.Memory, limits.Disk = m.own.Memory, m.own.Disk
 	n.cfg.Monitor.Limits.Publish(limits)
 	if m.own != was {
@@ -94,6 +95,19 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 	if m.own.Memory >= budget.High {
 		n.node.Spill()
 	}
+}
+
+func (m *pressureMonitor) measureCacheRoom() {
+	e := &m.n.Evictor
+	room := e.measureRoom(e.spaces())
+	switch {
+	case room > 0 && m.own.CacheRoom == 0:
+		m.n.Log.Warn("caches evict below their limits, because this member cannot hold them; lower the limits, or raise --max-memory",
+			"bytes_for_all_caches", room, "max_memory", m.n.cfg.MaxMemory)
+	case room == 0 && m.own.CacheRoom > 0:
+		m.n.Log.Info("this member has room for the limits of all caches again")
+	}
+	m.own.CacheRoom = room
 }
 
 func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {

@@ -56,14 +56,20 @@ type stage struct {
 
 func start(t *testing.T, members int, diskBytes int64) *stage {
 	t.Helper()
+	return startWith(t, lab.Config{Members: members, DiskBytes: diskBytes, Flags: []string{"--max-memory", strconv.Itoa(maxMemory())}})
+}
+
+func startWith(t *testing.T, cfg lab.Config) *stage {
+	t.Helper()
 	if !*enabled {
 		t.Skip("it takes -limits")
 	}
-	if diskBytes > 0 {
+	if cfg.DiskBytes > 0 {
 		programtest.Need(t, "ip", "mkfs.ext4", "mount")
 	}
-	l := labtest.Open(t, lab.Config{Members: members, Doors: true, DiskBytes: diskBytes, Flags: []string{"--max-memory", strconv.Itoa(maxMemory())}})
-	if why := l.Rights().Disk; diskBytes > 0 && why != "" {
+	cfg.Doors = true
+	l := labtest.Open(t, cfg)
+	if why := l.Rights().Disk; cfg.DiskBytes > 0 && why != "" {
 		t.Skip(why)
 	}
 	labtest.StartWhole(t, l)

@@ -1,0 +1,147 @@
+package capacity
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/internal/sys/budget"
+)
+
+// A cache is a pool whose policy deletes. Its limit may be more than a member can hold, and evicting only once memory is
+// high comes too late, because snapshots and logs keep deleted entries for a while. So each member works out its room for
+// caches from its memory limit and its other data, and tells the others while that is less than the caches' limits. All
+// evict to the least room.
+
+const (
+	// plannedPercent is the part of its memory limit that a member with full caches is to need. It is the mark of budget.High.
+	plannedPercent = 70
+	// emptyMemberBytes is what a member needs without entries and logs, with some requests in flight.
+	emptyMemberBytes = 24 << 20
+	// leastDataDivisor gives the room for data if many groups would leave less, since their logs are rarely all full.
+	leastDataDivisor = 8
+	// reservedCacheDivisor gives the part of a member's room for data that caches keep however large the other data is.
+	reservedCacheDivisor = 16
+	// roomSteps is the number of values that a room is rounded to, so that not every write changes it.
+	roomSteps = 128
+)
+
+// cacheRooms holds the room for caches of each member that has less than their limits. Rooms are in the unit of
+// poolUse.estimate.
+type cacheRooms struct {
+	least atomic.Int64 // 0 if there is none
+
+	mu       sync.Mutex // guards byMember
+	byMember map[control.MemberID]cacheRoom
+}
+
+type cacheRoom struct {
+	bytes int64
+	until time.Time
+}
+
+// set records a member's room, or with 0 that it has enough. It forgets those that have expired.
+func (r *cacheRooms) set(id control.MemberID, bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byMember == nil {
+		r.byMember = map[control.MemberID]cacheRoom{}
+	}
+	now := time.Now()
+	r.byMember[id] = cacheRoom{bytes, now.Add(pressureTime)}
+	maps.DeleteFunc(r.byMember, func(_ control.MemberID, room cacheRoom) bool { return room.bytes <= 0 || now.After(room.until) })
+	least := int64(0)
+	for _, room := range r.byMember {
+		if least == 0 || room.bytes < least {
+			least = room.bytes
+		}
+	}
+	r.least.Store(least)
+}
+
+// expire forgets the rooms of members that no longer repeat them.
+func (r *cacheRooms) expire() {
+	if r.least.Load() > 0 {
+		var nobody control.MemberID
+		r.set(nobody, 0)
+	}
+}
+
+// measureRoom records and returns this member's room for the caches of s, or 0 if it can hold their limits.
+func (e *Evictor) measureRoom(s *evictingSpaces) (room int64) {
+	if limits := s.cacheLimits(); limits > 0 && e.n.cfg.MaxMemory > 0 {
+		if room = e.ownRoom(s); float64(room) >= limits {
+			room = 0
+		}
+	}
+	e.rooms.set(e.n.ID, room)
+	return room
+}
+
+// cacheLimits returns the sum of the caches' limits, which may exceed an integer.
+func (s *evictingSpaces) cacheLimits() (sum float64) {
+	for _, pool := range s.pools {
+		if pool.policy.Deletes() {
+			sum += float64(pool.limit)
+		}
+	}
+	return sum
+}
+
+// ownRoom returns what caches may count before this member's memory is high, or 0 if it holds no partition.
+func (e *Evictor) ownRoom(s *evictingSpaces) int64 {
+	groups, partitions, durable := 0, 0, true
+	for h := range e.n.cfg.Groups {
+		groups, partitions, durable = groups+1, partitions+len(h.FSM.All()), durable && h.DurableLog
+	}
+	if partitions == 0 {
+		return 0
+	}
+	data := dataRoom(&e.n.cfg.Sizes, e.n.cfg.MaxMemory, groups, durable)
+	room, spread := data, true
+	for i := range s.state.Spaces {
+		def := &s.state.Spaces[i]
+		bytes, _, _ := e.charge(def.ID)
+		if pool := s.poolOf[def.ID]; pool == nil || !pool.policy.Deletes() {
+			room -= bytes
+		} else if def.Together && bytes > 0 {
+			spread = false
+		}
+	}
+	room = max(room, data/reservedCacheDivisor)
+	room -= room % max(data/roomSteps, 1)
+	if all := len(s.state.Table); spread && partitions < all {
+		return room * int64(all) / int64(partitions)
+	}
+	return room
+}
+
+// limitOf returns the limit at which a pool's policy acts. If room is short, a cache gets what the others leave of it,
+// and at least an equal share.
+func (e *Evictor) limitOf(pool *memoryPool) int64 {
+	room := e.rooms.least.Load()
+	if room == 0 || !pool.policy.Deletes() {
+		return pool.limit
+	}
+	left, caches := room, int64(1)
+	for _, other := range e.spaces().pools {
+		if other.policy.Deletes() && other.spaces[0].ID != pool.spaces[0].ID {
+			left, caches = left-e.count(other).estimate, caches+1
+		}
+	}
+	return min(pool.limit, max(left, room/caches))
+}
+
+// dataRoom returns the bytes of entries that a member with so many raft groups can keep replacing before its memory is
+// high. Without a log on disk, it holds its logs in memory, and a snapshot that keeps as many entries again.
+func dataRoom(s *budget.Sizes, memory int64, groups int, durable bool) int64 {
+	room := memory/100*plannedPercent - emptyMemberBytes - s.Retention
+	if durable {
+		room -= s.OffHeap() + int64(groups)*s.RecentLog
+	} else {
+		room = (room - int64(groups)*2*s.MemoryLog) / 2
+	}
+	return max(room, memory/leastDataDivisor)
+}
