@@ -20,6 +20,8 @@ const (
 	plannedPercent = 70
 	// emptyMemberBytes is what a member needs without entries and logs, with some requests in flight.
 	emptyMemberBytes = 24 << 20
+	// unwrittenBytes is for the deleted entries that stay in memory until the store or a running snapshot has written them.
+	unwrittenBytes = 16 << 20
 	// leastDataDivisor gives the room for data if many groups would leave less, since their logs are rarely all full.
 	leastDataDivisor = 8
 	// reservedCacheDivisor gives the part of a member's room for data that caches keep however large the other data is.
@@ -139,7 +141,7 @@ func (e *Evictor) limitOf(pool *memoryPool) int64 {
 func dataRoom(s *budget.Sizes, memory int64, groups int, durable bool) int64 {
 	room := memory/100*plannedPercent - emptyMemberBytes - s.Retention
 	if durable {
-		room -= s.OffHeap() + int64(groups)*s.RecentLog
+		room -= max(s.OffHeap(), s.StoreCache+s.LogCache) + int64(groups)*s.RecentLog + unwrittenBytes
 	} else {
 		room = (room - int64(groups)*2*s.MemoryLog) / 2
 	}
