@@ -391,3 +391,38 @@ func TestDumpOfRedis8(t *testing.T) {
 		t.Errorf("the pending entries are %s", pending)
 	}
 }
+
+// A group in a stream of Redis 6 gets the entries-read and the lag that Redis 7 gives it, wherever it stands.
+func TestGroupsOfRedis6(t *testing.T) {
+	var node listpackBuilder
+	node.begin()
+	node.numbers(3, 0, 1)
+	node.texts([]byte("f"))
+	node.numbers(0)
+	for ms := range int64(3) { // the IDs 2-0, 4-0 and 6-0
+		node.numbers(entrySharesNames, 2*ms, 0)
+		node.texts([]byte("v"))
+		node.numbers(4)
+	}
+	base := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, 2), 0)
+	entries := string(appendText(appendText([]byte{1}, base), node.finish())) + "\x03"
+	groups := "\x09"
+	for ms := range byte(9) {
+		groups += string([]byte{1, 'a' + ms, ms, 0, 0, 0})
+	}
+	file := []byte("REDIS0009" + "\x0f\x04full" + entries + "\x06\x00" + groups + "\x0f\x03cut" + entries + "\x07\x00" + groups +
+		"\x0f\x05empty\x00\x00\x06\x00" + groups + "\xff")
+	file = binary.LittleEndian.AppendUint64(file, checksumOf(file))
+	var out bytes.Buffer
+	if leftOut, err := rewrite(bytes.NewReader(file), &out); err != nil || len(leftOut) > 0 {
+		t.Fatal(leftOut, err)
+	}
+	old, rewritten := filepath.Join(t.TempDir(), "old.rdb"), filepath.Join(t.TempDir(), "new.rdb")
+	must(t, errors.Join(os.WriteFile(old, file, 0o600), os.WriteFile(rewritten, out.Bytes(), 0o600)))
+	theirs, ours := redistest.Start(t, redistest.Redis, old), redistest.Start(t, redistest.Redis, rewritten)
+	for _, key := range []string{"full", "cut", "empty"} {
+		if got, want := fmt.Sprint(ours.Do("XINFO", "GROUPS", key)), fmt.Sprint(theirs.Do("XINFO", "GROUPS", key)); got != want {
+			t.Errorf("%s has the groups\n%s, want\n%s", key, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -26,8 +27,11 @@ const (
 	maxEntryFields = structure.MaxElementBytes / 2
 )
 
+// streamRange has the IDs of the first and the last entry that have been read. No entry has the zero ID.
+type streamRange struct{ first, last structure.StreamID }
+
 func (d *decoder) stream(t valueType) (state structure.StreamState) {
-	var last structure.StreamID
+	var ids streamRange
 	for range d.times {
 		base, size := d.text(streamIDBytes)
 		if d.err != nil || size != streamIDBytes {
@@ -35,7 +39,7 @@ func (d *decoder) stream(t valueType) (state structure.StreamState) {
 			break
 		}
 		for range d.unpack(listpack) {
-			state.Len += d.streamNode(structure.StreamID{Ms: binary.BigEndian.Uint64(base), Seq: binary.BigEndian.Uint64(base[8:])}, &last)
+			state.Len += d.streamNode(structure.StreamID{Ms: binary.BigEndian.Uint64(base), Seq: binary.BigEndian.Uint64(base[8:])}, &ids)
 			if d.wanted() && d.items.more() {
 				d.damagedf("a stream's node has more entries than it declares")
 			}
@@ -47,12 +51,12 @@ func (d *decoder) stream(t valueType) (state structure.StreamState) {
 		d.streamID() // that of the first entry
 		state.MaxDeleted, state.Added = d.streamID(), d.count()
 	}
-	if d.wanted() && (length != uint64(state.Len) || last.Compare(state.Last) > 0) {
+	if d.wanted() && (length != uint64(state.Len) || ids.last.Compare(state.Last) > 0) {
 		d.refusef("it is a stream whose length or last ID does not agree with its entries; copy those to a new key")
 	}
 	groups := map[string]bool{}
 	for range d.times {
-		d.group(t, d.name(groups))
+		d.group(t, d.name(groups), &state, ids.first)
 	}
 	if t >= typeStream4 {
 		d.skipProducers()
@@ -73,8 +77,8 @@ func (d *decoder) skipProducers() {
 	_, _ = d.length(), d.length()
 }
 
-// streamNode reads the items of a node, and returns the number of its entries. last is the ID of the entry before them.
-func (d *decoder) streamNode(base structure.StreamID, last *structure.StreamID) (live int) {
+// streamNode reads the items of a node, and returns the number of its entries. It extends ids by them.
+func (d *decoder) streamNode(base structure.StreamID, ids *streamRange) (live int) {
 	declared, deleted := d.number(), d.number()
 	var names [][]byte
 	for n := d.fieldCount(); n > 0 && d.wanted(); n-- {
@@ -88,11 +92,11 @@ func (d *decoder) streamNode(base structure.StreamID, last *structure.StreamID) 
 		if d.item(); flags&entryDeleted != 0 || !d.wanted() {
 			continue
 		}
-		if id.Compare(*last) <= 0 {
+		if id.Compare(ids.last) <= 0 {
 			d.damagedf("the entries of a stream are out of order")
 		}
 		d.emit(structure.Element{ID: id.Element(), Value: value})
-		*last, live = id, live+1
+		ids.first, ids.last, live = cmp.Or(ids.first, id), id, live+1
 	}
 	if d.wanted() && int64(live) != declared {
 		d.damagedf("a stream's node has %d entries and declares %d", live, declared)
@@ -185,9 +189,25 @@ type delivery struct {
 	owned bool
 }
 
-func (d *decoder) group(t valueType, name []byte) {
-	g := structure.GroupInfo{Name: name, Last: d.streamID(), Read: -1}
-	if t != typeStream1 {
+// entriesRead returns how many entries a group has read if it stands at an ID, or -1 if that is unknown. Redis 6 does not
+// store it. Like Redis 7, this takes the entries that are left for all that were ever added.
+func entriesRead(at structure.StreamID, s *structure.StreamState, first structure.StreamID) int {
+	switch {
+	case s.Len == 0, at == s.Last:
+		return s.Len
+	case at.Compare(first) < 0:
+		return 0
+	case at == first:
+		return 1
+	}
+	return -1
+}
+
+func (d *decoder) group(t valueType, name []byte, s *structure.StreamState, first structure.StreamID) {
+	g := structure.GroupInfo{Name: name, Last: d.streamID()}
+	if t == typeStream1 {
+		g.Read = entriesRead(g.Last, s, first)
+	} else {
 		g.Read = max(int(d.length()), -1)
 	}
 	d.emit(g.Element())
