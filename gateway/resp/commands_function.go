@@ -86,7 +86,7 @@ func functionLoad(cs *connState, c Command) {
 	}
 	s, err := cs.commands.scripts.compileLibrary(source)
 	if err == nil {
-		err = cs.changeCatalog([]*script{s}, func(catalog *functions.Catalog) error { return catalog.Add(*s.library, len(options) > 0) })
+		err = cs.changeLibraries(true, func(t libraryTx) error { return t.load(s, len(options) > 0) })
 	}
 	if err != nil {
 		cs.failScript(err)
@@ -96,7 +96,7 @@ func functionLoad(cs *connState, c Command) {
 }
 
 func functionDelete(cs *connState, c Command) {
-	cs.replyFunctionChange(cs.changeCatalog(nil, func(catalog *functions.Catalog) error { return catalog.Remove(string(c.Args[2])) }))
+	cs.replyFunctionChange(cs.changeLibraries(false, func(t libraryTx) error { return t.remove(string(c.Args[2])) }))
 }
 
 func functionFlush(cs *connState, c Command) {
@@ -106,9 +106,11 @@ func functionFlush(cs *connState, c Command) {
 	case len(c.Args) == 3 && !isWord(c.Args[2], "SYNC") && !isWord(c.Args[2], "ASYNC"):
 		cs.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
-		cs.replyFunctionChange(cs.changeCatalog(nil, func(catalog *functions.Catalog) error {
-			*catalog = functions.Catalog{}
-			return nil
+		cs.replyFunctionChange(cs.changeLibraries(false, func(t libraryTx) error {
+			return t.change(nil, func(catalog *functions.Catalog) error {
+				*catalog = functions.Catalog{}
+				return nil
+			})
 		}))
 	}
 }
@@ -139,7 +141,7 @@ func functionList(cs *connState, c Command) {
 		cs.error(a.refusal)
 		return
 	}
-	libraries, err := cs.listLibraries(withCode, func(name string) bool { return pattern == nil || pattern.Match([]byte(strings.ToLower(name))) })
+	libraries, err := listLibraries(cs, withCode, func(name string) bool { return pattern == nil || pattern.Match([]byte(strings.ToLower(name))) })
 	if err != nil {
 		cs.failScript(err)
 		return
@@ -180,7 +182,7 @@ func (l *listedLibrary) write(w *Writer) {
 
 // functionStats names no running function, because any number of them may run, and none holds up the member.
 func functionStats(cs *connState, _ Command) {
-	catalog, err := cs.readCatalog()
+	stored, err := readStoredCatalog(cs)
 	if err != nil {
 		cs.failScript(err)
 		return
@@ -194,7 +196,7 @@ func functionStats(cs *connState, _ Command) {
 	w.BulkString(luaEngine)
 	w.Map(2)
 	w.BulkString("libraries_count")
-	w.Int(int64(len(catalog.Libraries)))
+	w.Int(int64(stored.slots + len(stored.plain.Libraries)))
 	w.BulkString("functions_count")
-	w.Int(int64(len(catalog.Digests())))
+	w.Int(int64(stored.totals.Functions + len(stored.plain.Digests())))
 }

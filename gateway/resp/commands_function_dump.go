@@ -11,16 +11,12 @@ import (
 // FUNCTION DUMP and FUNCTION RESTORE, with the payloads of Redis.
 
 func functionDump(cs *connState, _ Command) {
-	libraries, err := cs.listLibraries(true, func(string) bool { return true })
+	libraries, err := listLibraries(cs, true, func(string) bool { return true })
 	if err != nil {
 		cs.failScript(err)
 		return
 	}
-	sources := make([][]byte, len(libraries))
-	for i := range libraries {
-		sources[i] = libraries[i].source
-	}
-	cs.out.Bulk(rdb.LibrariesPayload(sources))
+	cs.out.Bulk(rdb.LibrariesPayload(sourcesOf(libraries)))
 }
 
 // functionRestore loads all libraries of a payload, or none.
@@ -35,11 +31,13 @@ func functionRestore(cs *connState, c Command) {
 	}
 	added, restored, err := cs.compilePayload(c.Args[2])
 	if err == nil {
-		err = cs.changeCatalog(added, func(catalog *functions.Catalog) error {
-			if flush {
-				*catalog = functions.Catalog{}
-			}
-			return catalog.Merge(&restored, replace)
+		err = cs.changeLibraries(len(added) > 0, func(t libraryTx) error {
+			return t.change(added, func(catalog *functions.Catalog) error {
+				if flush {
+					*catalog = functions.Catalog{}
+				}
+				return catalog.Merge(&restored, replace)
+			})
 		})
 	}
 	cs.replyFunctionChange(err)

@@ -2,33 +2,24 @@ package resp
 
 import (
 	"cmp"
+	"context"
 	"errors"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/internal/functions"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
-// Libraries are entries of the space access.FunctionSpace, from space.LevelEviction on. One transaction changes them together:
-//
-//	catalog          a functions.Catalog, as MessagePack
-//	function:NAME    the digest of the function's library; NAME is in lower case
-//	source:DIGEST    the source of a library
+// Libraries are stored as commands_function_catalog.go describes.
 //
 // A call reads the small entry of its function linearizably, so it sees every change that was acknowledged before, at any
 // member. Compiled libraries are cached by digest, so the cache is never stale.
 
-const (
-	catalogKey        = "catalog"
-	functionKeyPrefix = "function:"
-	sourceKeyPrefix   = "source:"
-	// libraryReadTries limits how often a read starts again because a library was replaced before its source was read.
-	libraryReadTries = 8
-)
+// libraryReadTries limits how often a read starts again because a library was replaced before its source was read.
+const libraryReadTries = 8
 
 var (
 	errLibrariesDamaged = &space.Error{
@@ -41,11 +32,10 @@ var (
 	}
 )
 
-// readLibraryEntry returns the value of an entry of the function space, or nil if there is none.
+// readLibraryEntry implements libraryReader.
 func (cs *connState) readLibraryEntry(key string) ([]byte, error) {
 	if cs.overlay != nil && cs.functions.changed {
-		e, err := cs.overlay.tx.Read(access.FunctionSpace, []byte(key))
-		return e.Value, unlessAbsent(err)
+		return libraryTx{tx: cs.overlay.tx}.readLibraryEntry(key)
 	}
 	defer cs.asMember()()
 	def, err := cs.commands.grid.Describe(cs.ctx, access.FunctionSpace)
@@ -59,6 +49,19 @@ func (cs *connState) readLibraryEntry(key string) ([]byte, error) {
 	return e.Value, unlessAbsent(err)
 }
 
+// readIndex implements libraryReader.
+func (cs *connState) readIndex() (catalog functions.Catalog, err error) {
+	if cs.overlay != nil && cs.functions.changed {
+		return libraryTx{tx: cs.overlay.tx}.readIndex()
+	}
+	defer cs.asMember()()
+	err = cs.commands.grid.Transact(cs.ctx, func(tx *grid.Tx) (err error) {
+		catalog, err = libraryTx{tx: tx}.readIndex()
+		return err
+	})
+	return catalog, err
+}
+
 // unlessAbsent returns err, unless that says that there is no such entry or space.
 func unlessAbsent(err error) error {
 	if isNotFound(err) || errors.Is(err, grid.ErrNoSpace) {
@@ -67,17 +70,18 @@ func unlessAbsent(err error) error {
 	return err
 }
 
-func (cs *connState) readCatalog() (catalog functions.Catalog, err error) {
-	value, err := cs.readLibraryEntry(catalogKey)
-	if value != nil && grid.Unmarshal(value, &catalog) != nil {
-		err = errLibrariesDamaged
+// readCatalog returns all libraries, or errLibraryReplaced.
+func readCatalog(r libraryReader) (functions.Catalog, error) {
+	stored, err := readStoredCatalog(r)
+	if err != nil {
+		return functions.Catalog{}, err
 	}
-	return catalog, err
+	return stored.all(r)
 }
 
 // readSource returns the source of a library, or errLibraryReplaced.
-func (cs *connState) readSource(digest string) ([]byte, error) {
-	source, err := cs.readLibraryEntry(sourceKeyPrefix + digest)
+func readSource(r libraryReader, digest string) ([]byte, error) {
+	source, err := r.readLibraryEntry(sourceKeyPrefix + digest)
 	switch {
 	case err != nil:
 		return nil, err
@@ -131,7 +135,7 @@ func (cs *connState) libraryOf(name string) (*script, error) {
 	if s := cs.commands.scripts.get(libraryMark + string(digest)); s != nil {
 		return s, nil
 	}
-	source, err := cs.readSource(string(digest))
+	source, err := readSource(cs, string(digest))
 	if err != nil {
 		return nil, err
 	}
@@ -145,16 +149,16 @@ type listedLibrary struct {
 }
 
 // listLibraries returns the libraries with wanted names, as they were at one moment.
-func (cs *connState) listLibraries(withSources bool, wanted func(name string) bool) ([]listedLibrary, error) {
+func listLibraries(r libraryReader, withSources bool, wanted func(name string) bool) ([]listedLibrary, error) {
 	return whileReplaced(func() (listed []listedLibrary, err error) {
-		catalog, err := cs.readCatalog()
+		catalog, err := readCatalog(r)
 		for i := 0; i < len(catalog.Libraries) && err == nil; i++ {
 			l := listedLibrary{Library: catalog.Libraries[i]}
 			if !wanted(l.Name) {
 				continue
 			}
 			if withSources {
-				l.source, err = cs.readSource(l.Digest)
+				l.source, err = readSource(r, l.Digest)
 			}
 			listed = append(listed, l)
 		}
@@ -162,81 +166,39 @@ func (cs *connState) listLibraries(withSources bool, wanted func(name string) bo
 	})
 }
 
-// changeCatalog changes the libraries in the transaction of the overlay. added has those that change adds.
-func (cs *connState) changeCatalog(added []*script, change func(*functions.Catalog) error) error {
-	if len(added) > 0 {
-		if err := cs.makeFunctionSpace(); err != nil {
+func sourcesOf(libraries []listedLibrary) [][]byte {
+	sources := make([][]byte, len(libraries))
+	for i := range libraries {
+		sources[i] = libraries[i].source
+	}
+	return sources
+}
+
+// changeLibraries changes the libraries in the transaction of the overlay. adds says whether change may add any.
+func (cs *connState) changeLibraries(adds bool, change func(libraryTx) error) error {
+	g := cs.commands.grid
+	if adds {
+		back := cs.asMember()
+		err := makeFunctionSpace(cs.ctx, g)
+		if back(); err != nil {
 			return err
 		}
 	}
 	cs.functions = functionView{changed: true}
-	before, err := cs.readCatalog()
-	after := before
-	if err == nil {
-		err = change(&after)
+	err := change(libraryTx{cs.overlay.tx, engine.Router(g).State().Level})
+	if _, refused := errors.AsType[*functions.RefusedError](err); refused {
+		return err // nothing was written
 	}
-	if err != nil {
-		return err
-	}
-	old, entries := libraryEntries(before.Without(&after)), libraryEntries(after.Without(&before))
-	switch {
-	case len(old)+len(entries) == 0:
-	case len(after.Libraries) == 0:
-		old[catalogKey] = ""
-	default:
-		value, err := grid.Marshal(&after)
-		if err != nil {
-			return err
-		}
-		entries[catalogKey] = string(value)
-	}
-	for _, s := range added {
-		entries[sourceKeyPrefix+s.library.Digest] = s.source
-	}
-	return cs.allOrNothing(writeDifference(cs.overlay.tx, old, entries))
+	return cs.allOrNothing(err)
 }
 
-func (cs *connState) makeFunctionSpace() error {
-	if err := cs.checkLevelEviction(); err != nil {
-		return err
+func makeFunctionSpace(ctx context.Context, g *grid.Grid) error {
+	if engine.Router(g).State().Level < space.LevelEviction {
+		return errBelowLevelEviction
 	}
-	defer cs.asMember()()
-	_, err := cs.commands.grid.Describe(cs.ctx, access.FunctionSpace)
+	_, err := g.Describe(ctx, access.FunctionSpace)
 	if errors.Is(err, grid.ErrNoSpace) {
-		_, err = cs.commands.grid.CreateSpace(cs.ctx, space.Definition{Name: access.FunctionSpace, Shape: space.ShapeBytes})
+		_, err = g.CreateSpace(ctx, space.Definition{Name: access.FunctionSpace, Shape: space.ShapeBytes})
 	}
 	return err
-}
-
-// libraryEntries returns the entries of some libraries, by key. Those of the sources have no value.
-func libraryEntries(catalog *functions.Catalog) map[string]string {
-	entries := map[string]string{}
-	for name, digest := range catalog.Digests() {
-		entries[functionKeyPrefix+name] = digest
-	}
-	for i := range catalog.Libraries {
-		entries[sourceKeyPrefix+catalog.Libraries[i].Digest] = ""
-	}
-	return entries
-}
-
-// writeDifference turns the old entries of the function space into the new ones.
-func writeDifference(tx *grid.Tx, old, entries map[string]string) error {
-	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if entries[key] == old[key] {
-			continue
-		}
-		if err := tx.Write(access.FunctionSpace, grid.Entry{Key: []byte(key), Value: []byte(entries[key]), Kind: space.KindBytes}); err != nil {
-			return err
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(old)) {
-		if _, kept := entries[key]; kept {
-			continue
-		}
-		if _, err := tx.Delete(access.FunctionSpace, []byte(key)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

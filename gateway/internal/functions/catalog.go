@@ -58,20 +58,9 @@ type Catalog struct{ Libraries []Library }
 // Add adds a library. With replace, it takes the place of one of the same name.
 func (c *Catalog) Add(l Library, replace bool) error {
 	next := *c
-	if next.Remove(l.Name) == nil && !replace {
-		return refusef("Library '%s' already exists", l.Name)
-	}
-	taken, bytes := next.Digests(), l.Bytes
-	for _, f := range l.Functions {
-		if taken[strings.ToLower(f.Name)] != "" {
-			return refusef("Function %s already exists", f.Name)
-		}
-	}
-	for i := range next.Libraries {
-		bytes += next.Libraries[i].Bytes
-	}
-	if len(taken)+len(l.Functions) > MaxFunctions || bytes > MaxSourceBytes {
-		return refusef("all libraries together have at most %d functions and %d MiB (nothing was changed; delete some)", MaxFunctions, MaxSourceBytes>>20)
+	_ = next.Remove(l.Name) // there may be none
+	if err := (Totals{}).After(&Catalog{}, c).Admit(&l, c.Without(&next), replace, c.Digests()); err != nil {
+		return err
 	}
 	at, _ := next.search(l.Name)
 	c.Libraries = slices.Concat(next.Libraries[:at], []Library{l}, next.Libraries[at:])
@@ -133,4 +122,36 @@ func (c *Catalog) Digests() map[string]string {
 		}
 	}
 	return digests
+}
+
+// Totals are what the libraries of a catalog count against the limits.
+type Totals struct{ Functions, Bytes int }
+
+// After returns the totals after a change.
+func (t Totals) After(removed, added *Catalog) Totals {
+	for _, l := range removed.Libraries {
+		t.Functions, t.Bytes = t.Functions-len(l.Functions), t.Bytes-l.Bytes
+	}
+	for _, l := range added.Libraries {
+		t.Functions, t.Bytes = t.Functions+len(l.Functions), t.Bytes+l.Bytes
+	}
+	return t
+}
+
+// Admit decides as [Catalog.Add] does, without the whole catalog. old has the library of the same name, if there is one.
+// owners is the part of [Catalog.Digests] for the functions of l.
+func (t Totals) Admit(l *Library, old *Catalog, replace bool, owners map[string]string) error {
+	if len(old.Libraries) > 0 && !replace {
+		return refusef("Library '%s' already exists", l.Name)
+	}
+	freed := old.Digests()
+	for _, f := range l.Functions {
+		if name := strings.ToLower(f.Name); owners[name] != "" && freed[name] == "" {
+			return refusef("Function %s already exists", f.Name)
+		}
+	}
+	if t = t.After(old, &Catalog{Libraries: []Library{*l}}); t.Functions > MaxFunctions || t.Bytes > MaxSourceBytes {
+		return refusef("all libraries together have at most %d functions and %d MiB (nothing was changed; delete some)", MaxFunctions, MaxSourceBytes>>20)
+	}
+	return nil
 }
