@@ -76,12 +76,12 @@ func TestDumpWithKeysThatAreLeftOut(t *testing.T) {
 		from.Do("SET", "expired", 1, "PX", 1)
 		from.Do("MSET", "good", 1, "large", most+"x", "", 1, strings.Repeat("k", 1025), 1)
 		from.Do("RPUSH", "late", most, most, most, most+"x")
-		from.Do("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() return 1 end)")
+		from.Do("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() return 1 end)--"+most[:300_000])
 		named := []string{
 			`left out: key "large" of database 0: it has a value of 1048577 bytes`, `key "late" of database 0: it has a value`,
 			`key "" of database 0: a key has 1 to 1024 bytes, not 0`, `key "k{80}"… of database 0: .* not 1025`,
 			`key "far" of database 16: there are only`,
-			`function library "#!lua name=shop"`, `1 keys had already expired`, `[56] keys and 1 function libraries`,
+			`function library "#!lua name=shop": .*at most 256 KiB`, `1 keys had already expired`, `[56] keys and 1 function libraries`,
 		}
 		if program == redistest.Valkey {
 			from.Do("HSETEX", "session", "EX", 10_000, "FIELDS", 1, "token", 1)
@@ -102,6 +102,31 @@ func TestDumpWithKeysThatAreLeftOut(t *testing.T) {
 			t.Errorf("the keys are %q", ours.Do("KEYS", "*"))
 		}
 	})
+}
+
+// An import loads the libraries of functions and replaces those of the same names, and an export has them. A dry run loads
+// none, and a library whose function belongs to another one is named.
+func TestLibrariesInDumps(t *testing.T) {
+	t.Parallel()
+	library := func(name, function, result string) string {
+		return "#!lua name=" + name + "\nredis.register_function('" + function + "', function() return '" + result + "' end)"
+	}
+	from, x := redistest.Start(t, redistest.Redis, ""), newTrip(t)
+	from.Do("FUNCTION", "LOAD", library("shop", "buy", "bought"))
+	from.Do("FUNCTION", "LOAD", library("bank", "pay", "paid"))
+	ours, in, out := x.port(), from.Save(), filepath.Join(t.TempDir(), "out.rdb")
+	x.ends(0, "", []string{"import", in, "--dry-run", "-o", "json"}, `"libraries": ?2`)
+	ours.Do("FUNCTION", "LOAD", library("shop", "buy", "old")) // which fails if the dry run has loaded it
+	ours.Do("FUNCTION", "LOAD", library("other", "pay", "other"))
+	x.ends(1, "", []string{"import", in}, `left out: the function library "#!lua name=bank": .*Function pay already exists`)
+	ours.Do("FUNCTION", "DELETE", "other")
+	x.ends(0, "", []string{"import", in, "-o", "json"}, `"libraries": ?2`)
+	x.ends(0, "", []string{"export", out})
+	for _, c := range []*redistest.Conn{ours, redistest.Start(t, redistest.Redis, out).Conn} {
+		if buy, pay := c.Do("FCALL", "buy", 0), c.Do("FCALL", "pay", 0); buy != "bought" || pay != "paid" {
+			t.Errorf("the functions return %q and %q", buy, pay)
+		}
+	}
 }
 
 // A damaged dump writes nothing, however late the damage is, and the error says so. Mistakes of usage name the right form.
@@ -176,6 +201,14 @@ func TestDumpInASecuredGrid(t *testing.T) {
 	x.ends(4, "", as("joe", "read:default:key:1*", "read:db*")("export", out), "may not read all of default")
 	_, err = admin("export", out)
 	x.must(err)
-	x.ends(0, "", reader("export", out))
+	x.ends(0, "", reader("export", out), "no function libraries, because bob lacks")
 	redistest.Compare(from.Conn, redistest.Start(t, redistest.Redis, out).Conn)
+
+	from.Do("FUNCTION", "LOAD", "#!lua name=shop\nredis.register_function('f', function() return 1 end)")
+	in = from.Save()
+	x.ends(1, "", owner("import", in), `left out: the function library "#!lua name=shop"`)
+	_, err = admin("import", in)
+	x.must(err)
+	x.ends(1, "", owner("import", in), `left out: the function library "#!lua name=shop"`)
+	x.ends(0, "", reader("export", out), "no function libraries, because bob lacks")
 }

@@ -33,6 +33,15 @@ func NewWriter(out io.Writer) *Writer {
 	return &Writer{out: out, sum: crc64jones.New(), e: encoder{b: appendHeader(nil)}}
 }
 
+// Library ends the current key, and adds the source of a library of functions.
+func (w *Writer) Library(source []byte) error {
+	if err := w.e.end(); err != nil {
+		return err
+	}
+	w.e.b = appendText(append(w.e.b, codeLibrary), source)
+	return w.flush(windowBytes)
+}
+
 // Select ends the current key, and makes the following ones those of a database.
 func (w *Writer) Select(database int) error {
 	err := w.e.end()

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -41,9 +42,6 @@ func (a *app) exportAsDump(c *cobra.Command, path string, explicit bool) (handle
 	if err := a.mayReadDatabases(ctx); err != nil {
 		return true, err
 	}
-	if _, err := g.Describe(ctx, access.FunctionSpace); err == nil {
-		a.Notef("warning: the dump has no function libraries: FUNCTION LIST WITHCODE returns them")
-	}
 	write := func(out io.Writer) error {
 		if strings.HasSuffix(path, ".gz") {
 			z := gzip.NewWriter(out)
@@ -58,7 +56,7 @@ func (a *app) exportAsDump(c *cobra.Command, path string, explicit bool) (handle
 }
 
 // mayReadDatabases fails unless the user may read all keys of all databases. A secured grid shows a user neither other
-// spaces nor other keys, so the dump would lack them without any error.
+// spaces nor other keys, so the dump would lack them without any error. It warns if the same holds for the libraries.
 func (a *app) mayReadDatabases(ctx context.Context) error {
 	answer, err := a.Administer(ctx, access.Request{Verb: access.WhoAmI})
 	if errors.Is(err, grid.ErrInvalid) { // the answer of an open grid
@@ -70,6 +68,9 @@ func (a *app) mayReadDatabases(ctx context.Context) error {
 				return fmt.Errorf("%w: a dump has all Redis databases, and %s may not read all of %s: it needs read:default and read:db*; nothing is written",
 					grid.ErrDenied, user.Name, name)
 			}
+		}
+		if !user.Rules.Allow(access.Need{Right: access.Read, Name: access.FunctionSpace}) {
+			a.Notef("warning: the dump has no function libraries, because %s lacks read:%s", user.Name, access.FunctionSpace)
 		}
 	}
 	return err
@@ -110,6 +111,9 @@ func (a *app) writeDump(ctx context.Context, g *grid.Grid, out io.Writer) error 
 	defer s.Release()
 	x := dumpExporter{g: g, s: s, w: rdb.NewWriter(out), progress: a.NewProgress(0, func() int64 { return 0 }), clocks: map[space.PartitionID]clockReading{}}
 	x.progress.Unit = "keys"
+	if err := x.libraries(ctx); err != nil {
+		return fmt.Errorf("function libraries: %w", err)
+	}
 	for number := range defs {
 		if def := &defs[number]; def.ID != 0 {
 			if err := x.database(ctx, number, def); err != nil {
@@ -119,6 +123,18 @@ func (a *app) writeDump(ctx context.Context, g *grid.Grid, out io.Writer) error 
 	}
 	x.progress.End(x.keys)
 	return x.w.Close()
+}
+
+// libraries writes the libraries of functions, unless the user may not read them.
+func (x *dumpExporter) libraries(ctx context.Context) error {
+	sources, err := resp.Libraries(ctx, x.g)
+	if errors.Is(err, grid.ErrDenied) { // mayReadDatabases has warned
+		return nil
+	}
+	for i := 0; i < len(sources) && err == nil; i++ {
+		err = x.w.Library(sources[i])
+	}
+	return err
 }
 
 func (x *dumpExporter) database(ctx context.Context, number int, def *space.Definition) error {

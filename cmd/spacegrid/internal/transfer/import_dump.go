@@ -62,6 +62,7 @@ type dumpCounts struct {
 	Keys             int     `json:"keys"` // that were written, or would be
 	Expired          int     `json:"expired"`
 	LeftOut          int     `json:"left_out"`
+	Libraries        int     `json:"libraries"` // that were loaded, or would be
 	LibrariesLeftOut int     `json:"libraries_left_out"`
 	DryRun           bool    `json:"dry_run"`
 	Seconds          float64 `json:"seconds"`
@@ -75,7 +76,9 @@ type dumpImporter struct {
 	databases [redisdata.Databases]*redisdata.Database // those that the dump has keys for; the ID of a missing space is 0
 	counts    dumpCounts
 	// leftOutLate has the numbers of the records that were left out after their first step. The second pass finds the others again.
-	leftOutLate map[int]bool
+	leftOutLate  map[int]bool
+	libraries    [][]byte // the sources that have passed the check
+	libraryBytes int
 }
 
 func (a *app) importDump(ctx context.Context, path string, dryRun bool) error {
@@ -165,9 +168,7 @@ func (im *dumpImporter) check(ctx context.Context) error {
 	return im.pass(ctx, "keys checked", &checked, func(p *cli.Progress, n int, r *rdb.Record) error {
 		switch r.Type {
 		case rdb.Library:
-			im.counts.LibrariesLeftOut++
-			header, _, _ := bytes.Cut(r.Name, []byte("\n"))
-			p.Notef("left out: the function library %.80q: load it with FUNCTION LOAD", header)
+			im.checkLibrary(p, r)
 			return nil
 		case rdb.ModuleData:
 			p.Notef("warning: the dump has data of the module type %s that belongs to no key, which is not imported", r.Name)
@@ -242,7 +243,7 @@ func (im *dumpImporter) database(ctx context.Context, number int) (*redisdata.Da
 
 // write is the second pass.
 func (im *dumpImporter) write(ctx context.Context) error {
-	im.counts.Keys, im.counts.Expired = 0, 0
+	im.counts.Keys, im.counts.Expired, im.counts.Libraries = 0, 0, 0
 	if err := im.createSpaces(ctx); err != nil {
 		return fmt.Errorf("%w; no key is written", err)
 	}
@@ -270,7 +271,7 @@ func (im *dumpImporter) write(ctx context.Context) error {
 		}
 		return fmt.Errorf("%w; the import has stopped after %d keys: fix the cause and import the dump again, which replaces them", err, im.counts.Keys)
 	}
-	return nil
+	return im.loadLibraries(ctx)
 }
 
 func (im *dumpImporter) createSpaces(ctx context.Context) (err error) {
