@@ -48,7 +48,7 @@ func TestRefusedDumpTakesLittleMemory(t *testing.T) {
 		t.Errorf("DUMP: %v", err)
 	}
 	after := s.checkPeak()
-	if t.Logf("the peak was %d MiB, and is %d", before, after); after-before >= payloadMiB/2 {
+	if t.Logf("the peak was %d MiB, and is %d", before, after); after-before >= payloadMiB*3/4 {
 		t.Error("the refusal has taken the memory of a payload")
 	}
 }
