@@ -2,7 +2,7 @@ package web
 
 import (
 	"net/http"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/gateway/form"
@@ -161,10 +161,7 @@ func readValue(def *space.Definition, r *http.Request) (space.Kind, []byte, erro
 // answer is the entry removed, and none is an error.
 func (s *Server) deleteEntry(w http.ResponseWriter, r *http.Request) error {
 	op := space.Op{Code: space.OpTake}
-	give, err := wantsRemovedEntry(r)
-	if err != nil {
-		return err
-	}
+	give := wantsRemovedEntry(r)
 	if give {
 		op.Flags = space.FlagReturn
 	}
@@ -179,17 +176,12 @@ func (s *Server) deleteEntry(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// wantsRemovedEntry reads the parameter return. Unlike other flags, an unknown value is refused: taking it for false
-// would delete the only copy of an entry that the caller may have asked for.
-func wantsRemovedEntry(r *http.Request) (bool, error) {
+// wantsRemovedEntry reads the parameter return. Unlike other flags, an unknown value counts as true: otherwise the request
+// would delete the only copy of an entry that its caller may have asked for.
+func wantsRemovedEntry(r *http.Request) bool {
 	value := r.URL.Query().Get("return")
 	if give, valid := parseFlag(value); valid {
-		return give, nil
+		return give
 	}
-	switch strings.ToLower(value) {
-	case "", "no", "off":
-		return false, nil
-	}
-	return false, invalid("return="+strconv.Quote(value)+" is not understood; nothing was deleted",
-		"Write return=1 to get the removed entry, or leave the parameter out.")
+	return !slices.Contains([]string{"", "no", "off"}, strings.ToLower(value))
 }

@@ -98,6 +98,7 @@ const (
 	LevelSharedTables Level = 21
 
 	// LevelSharedCalls lets calls of handlers share one commit across groups, each under its caller's identity.
+	// It also lets the changelog describe claims and delays, and indexes a catalog of many function libraries.
 	LevelSharedCalls Level = 22
 
 	// NewestLevel is the highest one that this program knows.
