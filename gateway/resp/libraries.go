@@ -12,6 +12,8 @@ import (
 )
 
 // CheckLibrary fails with grid.ErrInvalid if FUNCTION LOAD would refuse a source in any grid.
+//
+// Deprecated: It is internal to the grid.
 func CheckLibrary(source []byte) error {
 	_, err := new(scriptCache).compileLibrary(source)
 	return asInvalid(err)
@@ -19,6 +21,8 @@ func CheckLibrary(source []byte) error {
 
 // LoadLibrary is FUNCTION LOAD REPLACE for a program that has a handle of the grid. It fails with grid.ErrInvalid, and
 // changes nothing, if the source is refused, another library has one of its functions, or the libraries are at their limit.
+//
+// Deprecated: It is internal to the grid.
 func LoadLibrary(ctx context.Context, g *grid.Grid, source []byte) error {
 	s, err := new(scriptCache).compileLibrary(source)
 	if err == nil {
@@ -31,6 +35,8 @@ func LoadLibrary(ctx context.Context, g *grid.Grid, source []byte) error {
 }
 
 // Libraries returns the sources of all libraries of functions at one moment, in order of name.
+//
+// Deprecated: It is internal to the grid.
 func Libraries(ctx context.Context, g *grid.Grid) (sources [][]byte, err error) {
 	if _, err := g.Describe(ctx, access.FunctionSpace); err != nil {
 		return nil, unlessAbsent(err)
