@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
@@ -20,6 +21,11 @@ import (
 
 // The attempts of a routed call's command. The lower ones belong to its runs on a follower's memory.
 const firstRoutedAttempt, lastRoutedAttempt = 2, 3
+
+// usualRoutedOps is the number of operations for which a call has pooled memory. An operation has about 250 bytes.
+const usualRoutedOps = 8
+
+var routedOps = sync.Pool{New: func() any { return new([usualRoutedOps]space.Op) }}
 
 // routedCall is one call that runs through the router.
 type routedCall struct {
@@ -71,11 +77,16 @@ func (h *hostedHandler) mayRoute(call *cluster.Invocation) bool {
 // commit runs the handler until a run has committed.
 func (x *routedCall) commit(ctx context.Context) ([]byte, error) {
 	g := x.handler.g
+	room := routedOps.Get().(*[usualRoutedOps]space.Op)
+	defer func() {
+		clear(room[:])
+		routedOps.Put(room)
+	}()
 	for attempt := uint8(firstRoutedAttempt); attempt <= lastRoutedAttempt; attempt++ {
 		s := &gridSource{g: g, queue: g.keyQueues.Begin(ctx, g.router), unversioned: true, retried: attempt > firstRoutedAttempt}
 		s.tx = Tx{ctx: ctx, source: s}
 		s.queue.Bypass(true)
-		ops, err := x.run(s)
+		ops, err := x.run(s, room[:0])
 		if err != nil {
 			break
 		}
@@ -96,8 +107,8 @@ func (x *routedCall) commit(ctx context.Context) ([]byte, error) {
 }
 
 // run runs the handler once, and returns the operations that commit its response or its refusal. The reads may be stale,
-// so a refusal goes through the log too. An error means that the run is discarded.
-func (x *routedCall) run(s *gridSource) ([]space.Op, error) {
+// so a refusal goes through the log too. The operations are appended to room. An error means that the run is discarded.
+func (x *routedCall) run(s *gridSource, room []space.Op) ([]space.Op, error) {
 	h, tx := x.handler, &s.tx
 	new(handlerRun).attach(tx, x.call)
 	defer borrowBuffer(tx).release(tx)
@@ -108,7 +119,7 @@ func (x *routedCall) run(s *gridSource) ([]space.Op, error) {
 		var known bool
 		key = dedupKey(x.call, s.g.Partitions())
 		if outcome, known, err = h.recall(tx, key); known || err != nil {
-			return outcome.appendTo(tx.appendOps(nil, false)), err
+			return outcome.appendTo(tx.appendOps(room, false)), err
 		}
 	}
 	outcome.Response, err = h.executeTraced(s, x.trace, x.abandon)
@@ -118,7 +129,7 @@ func (x *routedCall) run(s *gridSource) ([]space.Op, error) {
 	if err != nil {
 		tx.messages = txMessages{}
 	}
-	ops := tx.appendOps(nil, err == nil)
+	ops := tx.appendOps(room, err == nil)
 	if remembered := err == nil || outcome.refuse(err); remembered && key != nil {
 		def, err := s.definition(answerSpace)
 		if err != nil {

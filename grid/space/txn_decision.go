@@ -8,28 +8,23 @@ package space
 // finished everywhere. Their outcome records are dropped with this command (piggybacking), which saves one each. A later
 // OpDecide for one of them gets "abort" (presumed abort). That is harmless, since no participant is still prepared.
 
-// decision is the Value of the OpPrepare of a commit.
-type decision struct {
-	participants []PartitionID // that are prepared, and wait for the outcome
-	settled      []TxnID
-}
-
 // decidesAcross reports whether an OpPrepare is the decision of a transaction across groups.
 func (o *Op) decidesAcross() bool {
 	return o.Flags&(FlagCommit|FlagConfirm) == FlagCommit|FlagConfirm
 }
 
-// decodeDecision decodes the Value of a one-phase commit or of a decision across groups. settled is scratch memory.
-func decodeDecision(b []byte, across bool, settled []TxnID) (x decision, ok bool) {
+// decodeDecision decodes the Value of a one-phase commit or of a decision across groups. The participants are prepared, and wait
+// for the outcome. settled is a whole number of encoded IDs.
+func decodeDecision(b []byte, across bool) (participants []PartitionID, settled []byte, ok bool) {
 	d := decoder{b: b}
 	if across {
-		x.participants = d.partitions()
+		participants = d.partitions()
 	}
-	for len(d.b) > 0 && !d.failed && len(settled) < MaxSettled {
-		settled = append(settled, d.txnID())
+	settled = d.b
+	for n := 0; len(d.b) > 0 && !d.failed && n < MaxSettled; n++ {
+		d.txnID()
 	}
-	x.settled = settled
-	return x, d.done() && across == (len(x.participants) > 0)
+	return participants, settled[:len(settled)-len(d.b)], d.done() && across == (len(participants) > 0)
 }
 
 // decidesAcross is Op.decidesAcross at the partition's level.
@@ -39,8 +34,9 @@ func (p *Partition) decidesAcross(o *Op) bool { return o.decidesAcross() && p.Le
 // name one that has participants.
 func (p *Partition) dropSettled(o *Op) {
 	across := p.decidesAcross(o)
-	d, _ := decodeDecision(o.Value, across, make([]TxnID, 0, MaxSettled))
-	for _, id := range d.settled {
+	_, settled, _ := decodeDecision(o.Value, across)
+	for d := (decoder{b: settled}); len(d.b) > 0 && !d.failed; {
+		id := d.txnID()
 		if x, ok := p.txns.outcomes.get(id); ok && x.commit && (across || !x.open) {
 			p.txns.times(&x).Delete(id.at(x.until))
 			p.txns.outcomes.remove(id)
@@ -52,8 +48,8 @@ func (p *Partition) dropSettled(o *Op) {
 // if the operation is malformed.
 func (p *Partition) participantsOf(o *Op) ([]PartitionID, bool) {
 	if p.decidesAcross(o) {
-		x, ok := decodeDecision(o.Value, true, make([]TxnID, 0, MaxSettled))
-		return x.participants, ok
+		participants, _, ok := decodeDecision(o.Value, true)
+		return participants, ok
 	}
 	if len(o.Value) == 0 {
 		return nil, true

@@ -94,7 +94,7 @@ func (c *Command) validateParts() error {
 		return invalid
 	}
 	call := c.Ops[0].Flags&FlagSettled != 0
-	if _, ok := decodeDecision(c.Ops[0].Value, c.Ops[0].decidesAcross(), make([]TxnID, 0, MaxSettled)); !ok || !c.partsDiffer(call) {
+	if _, _, ok := decodeDecision(c.Ops[0].Value, c.Ops[0].decidesAcross()); !ok || !c.partsDiffer(call) {
 		return invalid
 	}
 	for i := 1; i < len(c.Ops); i++ {
