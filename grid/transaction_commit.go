@@ -41,14 +41,15 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 		return s.partsOfSteps()
 	}
 	parts, home = map[space.PartitionID]*cluster.TxnPart{}, -1
-	label := hosting.OptionsOf(s.tx.ctx).Labeler
+	label, sizes := hosting.OptionsOf(s.tx.ctx).Labeler, map[space.PartitionID]int{}
+	s.countOps(sizes, writes)
 	add := func(p space.PartitionID, op space.Op) {
 		if label != nil && opWrites(op) {
 			op.Label = label(op.Space, op.Key)
 		}
 		part := parts[p]
 		if part == nil {
-			part = &cluster.TxnPart{Partition: p}
+			part = &cluster.TxnPart{Partition: p, Ops: make([]space.Op, 0, sizes[p])}
 			parts[p] = part
 		}
 		part.Ops = append(part.Ops, op)
@@ -63,7 +64,7 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 			}
 		}
 	}
-	var ops []space.Op
+	ops := make([]space.Op, 0, 2)
 	placed := s.tx.completePlaces()
 	for _, x := range s.tx.order {
 		p := x.partition
@@ -81,6 +82,21 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 		home = int(o.Home)
 	}
 	return parts, home
+}
+
+// countOps estimates the operations of the commit in each partition. They are large, so growing their slices is costly.
+func (s *gridSource) countOps(sizes map[space.PartitionID]int, writes bool) {
+	for _, x := range s.tx.order {
+		if x.looked {
+			sizes[x.partition]++
+		}
+		if x.written && writes {
+			sizes[x.partition]++
+		}
+	}
+	if s.response != nil && writes {
+		sizes[s.response.Home]++
+	}
 }
 
 // check returns the operation that fails if the search has new matches.

@@ -257,19 +257,20 @@ func (r *txBatch) commit(ctx context.Context, to Router) (committed []*router.Tx
 		r.commitApart(ctx, to)
 		return nil
 	}
-	committed, suspect := commitTogether(ctx, to, r.members)
+	committed, suspect := r.commitTogether(ctx, to, r.members)
 	if suspect > 0 {
 		// The members before the refused one do not depend on it. The failed commit has used up the ID.
-		commitTogether(keylock.WithOwner(ctx, space.TxnID{}), to, r.members[:suspect])
+		r.commitTogether(keylock.WithOwner(ctx, space.TxnID{}), to, r.members[:suspect])
 	}
 	return committed
 }
 
 // commitTogether commits members as one transaction, and sets their outcomes. It returns the parts that took
 // effect. If the writes of one of several members are refused, it returns that member's index, and otherwise -1.
-func commitTogether(ctx context.Context, to Router, members []*txMember) (committed []*router.TxnPart, suspect int) {
+func (r *txBatch) commitTogether(ctx context.Context, to Router, members []*txMember) (committed []*router.TxnPart, suspect int) {
 	parts, merged := members[0].parts, NewMergedCommit()
 	if len(members) > 1 {
+		merged.sizes = r.ops
 		for i, m := range members {
 			merged.Add(i, m.parts)
 		}

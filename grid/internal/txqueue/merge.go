@@ -23,6 +23,8 @@ type MergedCommit struct {
 	// txns is the number of transactions so far, as the places of writes count them. One that is added may
 	// itself be several.
 	txns uint32
+	// sizes may have an upper bound on the operations of each partition. They are large, so growing their slices is costly.
+	sizes map[space.PartitionID]int
 }
 
 // mergedPart is the share of one partition.
@@ -45,7 +47,7 @@ func (m *MergedCommit) Add(number int, parts []*router.TxnPart) {
 	for p := range splitAtSteps(parts) {
 		part := m.parts[p.Partition]
 		if part == nil {
-			part = &mergedPart{step: 1}
+			part = &mergedPart{step: 1, writes: make([]space.Op, 0, max(m.sizes[p.Partition]-1, 0))} // the first needs no OpStep
 			m.parts[p.Partition] = part
 		}
 		if slices.ContainsFunc(p.Ops, func(o space.Op) bool { return OpWrites(o) && m.steps[keyOfOp(&o)] == part.step }) {
@@ -76,13 +78,13 @@ func (m *MergedCommit) renumbered(o space.Op, first uint32) space.Op {
 	return o
 }
 
-// Build returns the parts of the commit. The home comes first: it is the partition with the most writes,
-// which has the hottest key, and whose group is the only one where keys are not locked across a log round. The responses
-// of calls cannot be prepared, so if there are any, the home is among their partitions.
+// Build returns the parts of the commit, and may be called once. The home comes first: it is the partition with the most
+// writes, which has the hottest key, and whose group is the only one where keys are not locked across a log round. The
+// responses of calls cannot be prepared, so if there are any, the home is among their partitions.
 func (m *MergedCommit) Build() []*router.TxnPart {
 	parts := make([]*router.TxnPart, 0, len(m.parts))
 	for id, part := range m.parts {
-		if ops := slices.Concat(part.checks, part.writes); len(ops) > 0 {
+		if ops := slices.Insert(part.writes, 0, part.checks...); len(ops) > 0 {
 			parts = append(parts, &router.TxnPart{Partition: id, Ops: ops})
 		}
 	}
