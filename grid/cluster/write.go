@@ -226,8 +226,8 @@ func (h *groupReplica) admit(ctx context.Context, w checkedWrite) error {
 }
 
 // memoryAndDiskGate refuses a command that a voter of the group has no room for.
-func memoryAndDiskGate(_ context.Context, h *groupReplica, w checkedWrite) error {
-	return h.n.capacity.Admit(&h.Group, w.home, &w.command)
+func memoryAndDiskGate(ctx context.Context, h *groupReplica, w checkedWrite) error {
+	return h.n.capacity.Admit(ctx, &h.Group, w.home, &w.command, w.until)
 }
 
 // sinkBacklogGate holds back a command while a required sink is too far behind in one of its partitions.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
@@ -118,6 +119,17 @@ func (e *Evictor) ownRoom(s *evictingSpaces) int64 {
 		return room * int64(all) / int64(partitions)
 	}
 	return room
+}
+
+// onlyCaches reports whether all spaces that operations use are caches, with entries that they may evict.
+func (e *Evictor) onlyCaches(ops []space.Op) bool {
+	poolOf := e.spaces().poolOf
+	for i := range ops {
+		if pool := poolOf[ops[i].Space]; ops[i].Space != 0 && (pool == nil || !pool.policy.Deletes() || pool.exhausted.Load()) {
+			return false
+		}
+	}
+	return true
 }
 
 // limitOf returns the limit at which a pool's policy acts. If room is short, a cache gets what the others leave of it,

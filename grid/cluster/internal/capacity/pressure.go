@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -31,6 +32,7 @@ type pressure struct {
 	CacheRoom int64 `json:"cache_room,omitempty"`
 
 	until time.Time // zero for this member's own
+	since time.Time // when the member has become short; set only in a pressureTable
 }
 
 func (p *pressure) level() budget.Level { return max(p.Memory, p.Disk) }
@@ -62,6 +64,7 @@ func (t *pressureTable) set(p pressure) {
 	if old := t.short.Load(); old != nil {
 		maps.Copy(all, *old)
 	}
+	p.since = cmp.Or(all[p.Member].since, time.Now())
 	all[p.Member] = p
 	maps.DeleteFunc(all, func(_ control.MemberID, p pressure) bool { return p.level() < budget.Full || p.expired() })
 	if len(all) == 0 {

@@ -1,27 +1,43 @@
 package capacity
 
 import (
+	"context"
+	"time"
+
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/growth"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
-// Admit refuses a command that a voter of the group has no room for. It does not block.
-func (n *Manager) Admit(h *group.Group, home space.PartitionID, c *space.Command) error {
-	if !n.Short() {
-		return nil
+const (
+	// cachePatience is for how long after a member has run short of memory writes to caches wait, instead of being refused.
+	// A full cache does not grow, so the cause is usually a store or a snapshot that is behind, and ends once writes pause.
+	cachePatience = 5 * time.Second
+	// cachePause is the time between the checks of such a write.
+	cachePause = 10 * time.Millisecond
+)
+
+// Admit refuses a command that a voter of the group has no room for. One that writes only to caches may first wait for
+// room, until the given time or the end of ctx.
+func (n *Manager) Admit(ctx context.Context, h *group.Group, home space.PartitionID, c *space.Command, until time.Time) error {
+	for n.Short() {
+		p := n.worstVoter(h)
+		switch {
+		case p.level() < budget.Full, growth.Of(c.Ops) < growth.Adds:
+			return nil
+		case p.level() == budget.Full && (drains(h, home, c) || !grows(h, home, c, 0)):
+			return nil
+		}
+		passing := p.Disk < budget.Full && time.Since(p.since) < cachePatience && time.Now().Before(until)
+		if !passing || !n.Evictor.onlyCaches(c.Ops) || !backoff.Pause(ctx, cachePause) {
+			n.cfg.Monitor.Limits.Refused.Add(1)
+			return p.refusal()
+		}
 	}
-	p := n.worstVoter(h)
-	switch {
-	case p.level() < budget.Full, growth.Of(c.Ops) < growth.Adds:
-		return nil
-	case p.level() == budget.Full && (drains(h, home, c) || !grows(h, home, c, 0)):
-		return nil
-	}
-	n.cfg.Monitor.Limits.Refused.Add(1)
-	return p.refusal()
+	return nil
 }
 
 // AdmitMerge holds back writes to an eventual space. They were acknowledged, and wait in memory until they are

@@ -33,6 +33,7 @@ type pressureMonitor struct {
 	// The live heap is only known after a collection, and an idle process starts none. So the monitor asks for one
 	// before it refuses writes, and from then on regularly, to see deletes.
 	collect   chan struct{}             // capacity 1
+	hurry     chan struct{}             // ends the rest after a collection; capacity 1
 	collected atomic.Pointer[time.Time] // when the last collection that it asked for began
 	fullSince time.Time                 // since when memory measures at budget.Full or above; zero if it does not
 	hosted    int                       // partitions, at the last measurement
@@ -45,7 +46,8 @@ func (n *Manager) startPressureMonitor() {
 		return
 	}
 	m := &pressureMonitor{
-		n: n, own: pressure{Member: n.ID}, sender: pressureSender{n: n, peers: map[control.MemberID]*sentPressure{}}, collect: make(chan struct{}, 1),
+		n: n, own: pressure{Member: n.ID}, sender: pressureSender{n: n, peers: map[control.MemberID]*sentPressure{}},
+		collect: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
 	}
 	m.collected.Store(new(time.Time))
 	r := &spaceReclaimer{n: n, due: make(chan struct{}, 1)}
@@ -122,6 +124,9 @@ func (m *pressureMonitor) measureMemory() (needed int64, level budget.Level) {
 		m.fullSince = time.Now()
 	}
 	wake.Signal(m.collect)
+	if time.Since(m.fullSince) < cachePatience && time.Since(collected) > collectEvery/2 && m.n.Evictor.spaces().cacheLimits() > 0 {
+		wake.Signal(m.hurry) // writes to caches wait for the next reading
+	}
 	// A collection under load also counts what was allocated while it ran, so one reading may be too high.
 	confirmed := !collected.Before(m.fullSince) || time.Since(collected) < collectEvery
 	if level == budget.Full && m.own.Memory < budget.Full && !confirmed && time.Since(m.fullSince) < collectEvery {
@@ -159,7 +164,7 @@ func (m *pressureMonitor) collectGarbage() {
 			runtime.GC()
 		}
 		m.collected.Store(&began)
-		n.Sleep(max(collectEvery, collectRest*time.Since(began)), nil, nil)
+		n.Sleep(max(collectEvery, collectRest*time.Since(began)), m.hurry, nil)
 	}
 }
 
