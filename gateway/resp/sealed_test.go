@@ -104,7 +104,7 @@ func TestASealedSiteRefusesEveryCommand(t *testing.T) {
 	lines := []string{
 		"MGET" + keys.String(), "SELECT 1;READONLY;GET k", "SELECT 2;GET k", "SELECT 2;KEYS *", "SELECT 2;DBSIZE",
 		"SPACE.QUERY default ALLOWSCAN CONSISTENT", "SPACE.QUERY default ALLOWSCAN LOCAL", "SPACE.QUERY db1 ALLOWSCAN LOCAL",
-		"SPACE.COUNT default ALLOWSCAN CONSISTENT",
+		"SPACE.COUNT default ALLOWSCAN CONSISTENT", "CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru",
 	}
 	harmless := strings.Fields(servedWhileSealed)
 	for spec := range NewCommands(CommandsConfig{Grid: p.g}).actions {

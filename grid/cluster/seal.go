@@ -54,7 +54,7 @@ func (n *localNode) allowsDirect() bool {
 func (n *localNode) decideUnlessSealed(ctx context.Context, c Command) (Reply, error) {
 	switch c.(type) {
 	case *CreateSpace, *AlterSpace, *DropSpace, *AddSink, *AlterSink, *RemoveSink, *control.AddReader, *control.AlterReader,
-		*control.RemoveReader, *control.SetKeyEvents:
+		*control.RemoveReader, *control.SetKeyEvents, *control.SetDatabaseMemory:
 	case *control.SetAccess:
 		if state := n.monitor.Seal.State(); state == nil || !state.Confirmed || state.Seal.Phase == seal.Replaced {
 			return n.Decide(ctx, c)

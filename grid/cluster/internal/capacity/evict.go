@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/seal"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -174,9 +175,11 @@ func (e *Evictor) run() {
 		case <-e.n.Ctx.Done():
 			return
 		}
+		// At a sealed site evictions would count as lost deletes, and be repeated at the new primary.
+		sealed := e.n.cfg.Monitor.Seal.State().Refusal(seal.Request) != nil
 		for _, pool := range e.spaces().pools {
 			use := e.measure(pool)
-			if !pool.policy.Deletes() || use.estimate <= use.percent(evictFrom) {
+			if sealed || !pool.policy.Deletes() || use.estimate <= use.percent(evictFrom) {
 				pool.exhausted.Store(false)
 				pool.leftToOthers = time.Time{}
 				continue
