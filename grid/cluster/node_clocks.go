@@ -40,7 +40,7 @@ type clockStore interface {
 // partitionClocks tracks the clocks of a member's partitions, so that it can account for the time
 // without a leader when it takes over: see skipOutage.
 type partitionClocks struct {
-	stored   map[space.PartitionID]storedZero // as loaded at the start; read-only
+	stored   map[space.PartitionID]storedZero // as loaded at the start, or after a restore; read-only once there are replicas
 	written  map[space.PartitionID]storedZero // as last persisted; guarded by slot
 	slot     chan struct{}                    // one-slot semaphore, because Close may persist concurrently
 	readings sync.Map                         // space.PartitionID to clockReading
@@ -80,6 +80,20 @@ func (n *localNode) loadZeros() {
 		n.Log.Warn("after a cold start leases would go on where they stood", "err", err)
 	}
 	n.clocks.written = n.clocks.stored
+}
+
+// withZeros returns a restore after which the zero points are loaded again. restore may be nil.
+func (n *localNode) withZeros(restore func(context.Context) error) func(context.Context) error {
+	if restore == nil {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		err := restore(ctx)
+		n.clocks.slot <- struct{}{}
+		defer func() { <-n.clocks.slot }()
+		n.loadZeros()
+		return err
+	}
 }
 
 func decodeZeros(b []byte) (map[space.PartitionID]storedZero, error) {

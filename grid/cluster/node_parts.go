@@ -30,7 +30,7 @@ func (n *localNode) memberConfig() membership.Config {
 		m.Logs.OnSync = func(took time.Duration) { n.monitor.Syncs.Observe(took) }
 	}
 	if n.ext.restorer != nil {
-		m.Restore = n.ext.restorer.Restorer()
+		m.Restore = n.withZeros(n.ext.restorer.Restorer())
 	}
 	if n.ext.levelChecker != nil {
 		m.CheckLevel = n.ext.levelChecker.CheckLevel

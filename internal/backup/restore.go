@@ -32,7 +32,7 @@ const (
 // the other members that the grid had; without one, it starts with any members. After an error, discard
 // the store.
 func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) error {
-	x := restorer{store: s, member: member, clocks: []byte{clocksFormat}, sortBytes: defaultSortBytes}
+	x := restorer{store: s, member: member, sortBytes: defaultSortBytes}
 	if err := x.read(ctx, r); err != nil {
 		return err
 	}
@@ -47,6 +47,16 @@ func Restore(ctx context.Context, r io.Reader, s *store.Store, member string) er
 		return err
 	}
 	return s.SetMeta(store.MetaCluster, account) // last, because no member starts from a store without it
+}
+
+// AppendClock adds the zero point of a partition's clock to the record store.MetaClocks, which may be empty so far. The first
+// leader moves the clock on from there, so leases run while the members start.
+func AppendClock(record []byte, p space.PartitionID, epoch space.Epoch, zero int64) []byte {
+	if len(record) == 0 {
+		record = append(record, clocksFormat)
+	}
+	record = binary.LittleEndian.AppendUint16(record, uint16(p))
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(record, uint64(epoch)), uint64(zero))
 }
 
 // Load reads the partitions of a backup into an empty store, and returns its account without writing it.
@@ -197,8 +207,7 @@ func (x *restorer) partition(content []byte) error {
 	}
 	x.partitions, x.space = x.partitions+1, nil
 	x.positions, x.claims = append(x.positions, space.Position{History: h.History, Seq: h.Seq}), append(x.claims, space.ClaimSet{})
-	x.clocks = binary.LittleEndian.AppendUint16(x.clocks, uint16(h.Partition))
-	x.clocks = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(x.clocks, uint64(h.Epoch)), uint64(h.Zero))
+	x.clocks = AppendClock(x.clocks, h.Partition, h.Epoch, h.Zero)
 	return x.store.UpdateSoon(func(tx *store.Tx) error {
 		return tx.SetMark(h.Partition, &store.Mark{History: h.History, Seq: h.Seq, Epoch: h.Epoch, Clock: h.Clock})
 	})

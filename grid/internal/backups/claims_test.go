@@ -152,10 +152,14 @@ func TestARestoreKeepsClaimsAndDelays(t *testing.T) {
 				w.options = append(w.options, func(c *grid.Config) {
 					schedule.HooksIn(&c.Backups).Restore = func(ctx context.Context, s *store.Store) error {
 						_, err := w.Restore(ctx, s, o)
+						time.Sleep(h.outage) // a slow start
 						return err
 					}
 				})
 				restored := w.site("restored", 1)
+				if from == "end" {
+					h.outage = 10 * time.Second
+				}
 				if from == "stream" {
 					w.options, h.outage = nil, 20*time.Second // as after any time without a leader
 					restored.restoreStream(&stream)

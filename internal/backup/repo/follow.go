@@ -221,7 +221,7 @@ func (f *Follower) Finish(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := x.end(forksOf(f.cut, x.index), claims, now); err != nil {
+	if err := errors.Join(x.end(forksOf(f.cut, x.index), claims, now), x.leaveClocks()); err != nil {
 		return err
 	}
 	return f.store.SetMeta(store.MetaCluster, account)

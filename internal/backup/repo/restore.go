@@ -71,7 +71,10 @@ func (r *Repository) Restore(ctx context.Context, s *store.Store, o RestoreOptio
 	if err != nil {
 		return to, err
 	}
-	if err := x.end(forksOf(cut, x.index), backup.EncodeClaims(x.claims), now); err != nil {
+	if err = x.end(forksOf(cut, x.index), backup.EncodeClaims(x.claims), now); err == nil && o.Now != nil {
+		err = x.leaveClocks()
+	}
+	if err != nil {
 		return to, err
 	}
 	return to, s.SetMeta(store.MetaCluster, account)
@@ -249,4 +252,15 @@ func (x *replay) end(forks []Fork, claims [][]byte, now time.Time) error {
 		return err
 	}
 	return backup.LeaveClaims(x.store, positions, claims)
+}
+
+// leaveClocks lets leases run on between the end and the first leader.
+func (x *replay) leaveClocks() error {
+	var record []byte
+	for p, info := range x.index {
+		if info.Zero != 0 {
+			record = backup.AppendClock(record, space.PartitionID(p), x.next[p].Epoch, info.Zero)
+		}
+	}
+	return x.store.SetMeta(store.MetaClocks, record)
 }
