@@ -178,7 +178,7 @@ func TestChaosHasEveryWorkload(t *testing.T) {
 	var want []string
 	for _, file := range files {
 		if !strings.HasSuffix(file, "_test.go") {
-			want = append(want, submatches(regexp.MustCompile(`\) Name\(\) string +\{ return "(\w+)" \}`), read(t, file))...)
+			want = append(want, submatches(regexp.MustCompile(`\) Name\(\) string +\{(?:\s+if [^}]*\})?\s+return "(\w+)"`), read(t, file))...)
 		}
 	}
 	slices.Sort(want)
