@@ -15,6 +15,9 @@ import (
 // high comes too late, because snapshots and logs keep deleted entries for a while. So each member works out its room for
 // caches from its memory limit and its other data, and tells the others while that is less than the caches' limits. All
 // evict to the least room.
+//
+// That estimate leaves out fragmentation and the granularity of buffers, which depend on the values. So feedback corrects it:
+// the room shrinks by a factor while memory is full, and grows back slowly while it is normal (AIMD).
 
 const (
 	// plannedPercent is the part of its memory limit that a member with full caches is to need. It is the mark of budget.High.
@@ -29,12 +32,20 @@ const (
 	reservedCacheDivisor = 16
 	// roomSteps is the number of values that a room is rounded to, so that not every write changes it.
 	roomSteps = 128
+	// In each correctEvery, the room shrinks to shrinkPercent of what the caches hold, or grows by a growDivisor-th of the
+	// memory limit. It stays above a leastRoomDivisor-th of that limit.
+	correctEvery     = time.Second
+	shrinkPercent    = 80
+	growDivisor      = 1024
+	leastRoomDivisor = 32
 )
 
 // cacheRooms holds the room for caches of each member that has less than their limits. Rooms are in the unit of
 // poolUse.estimate.
 type cacheRooms struct {
 	least atomic.Int64 // 0 if there is none
+	// corrected is what feedback has left of this member's room, or 0 for all. Only the pressure monitor sets it.
+	corrected atomic.Int64
 
 	mu       sync.Mutex // guards byMember
 	byMember map[control.MemberID]cacheRoom
@@ -75,12 +86,38 @@ func (r *cacheRooms) expire() {
 // measureRoom records and returns this member's room for the caches of s, or 0 if it can hold their limits.
 func (e *Evictor) measureRoom(s *evictingSpaces) (room int64) {
 	if limits := s.cacheLimits(); limits > 0 && e.n.cfg.MaxMemory > 0 {
-		if room = e.ownRoom(s); float64(room) >= limits {
+		room = e.ownRoom(s)
+		if corrected := e.rooms.corrected.Load(); corrected > 0 {
+			room = min(room, corrected)
+		}
+		if float64(room) >= limits {
 			room = 0
 		}
 	}
 	e.rooms.set(e.n.ID, room)
 	return room
+}
+
+// correctRoom is one step of the feedback, for the member's level of memory.
+func (e *Evictor) correctRoom(s *evictingSpaces, level budget.Level) {
+	room, memory := e.rooms.corrected.Load(), e.n.cfg.MaxMemory
+	switch {
+	case s.cacheLimits() == 0:
+		room = 0
+	case level >= budget.Full:
+		held := int64(0)
+		for _, pool := range s.pools {
+			if pool.policy.Deletes() {
+				held += e.count(pool).estimate
+			}
+		}
+		room = max(held/100*shrinkPercent, memory/leastRoomDivisor)
+	case level == budget.Normal && room > 0:
+		if room += memory / growDivisor; room >= e.ownRoom(s) {
+			room = 0
+		}
+	}
+	e.rooms.corrected.Store(room)
 }
 
 // cacheLimits returns the sum of the caches' limits, which may exceed an integer.

@@ -36,6 +36,7 @@ type pressureMonitor struct {
 	hurry     chan struct{}             // ends the rest after a collection; capacity 1
 	collected atomic.Pointer[time.Time] // when the last collection that it asked for began
 	fullSince time.Time                 // since when memory measures at budget.Full or above; zero if it does not
+	corrected time.Time                 // when the room for caches has last had feedback
 	hosted    int                       // partitions, at the last measurement
 	left      time.Time                 // when that number has last fallen
 }
@@ -77,7 +78,7 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 		limits.DiskReserve, m.own.Disk = disk.Mark(), disk.Level(was.Disk)
 		r.keepBallast(disk)
 	}
-	m.measureCacheRoom()
+	m.measureCacheRoom(was.Memory)
 	limits.Memory, limits.Disk = m.own.Memory, m.own.Disk
 	n.cfg.Monitor.Limits.Publish(limits)
 	if m.own != was {
@@ -99,8 +100,13 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 	}
 }
 
-func (m *pressureMonitor) measureCacheRoom() {
+// measureCacheRoom updates the room for caches. was is the level of memory at the last measurement.
+func (m *pressureMonitor) measureCacheRoom(was budget.Level) {
 	e := &m.n.Evictor
+	if time.Since(m.corrected) >= correctEvery || m.own.Memory >= budget.Full && was < budget.Full {
+		m.corrected = time.Now()
+		e.correctRoom(e.spaces(), m.own.Memory)
+	}
 	room := e.measureRoom(e.spaces())
 	switch {
 	case room > 0 && m.own.CacheRoom == 0:
