@@ -334,7 +334,8 @@ func TestARetryFindsEitherRoute(t *testing.T) {
 		for sequence, first := range []struct {
 			spreads   bool
 			conflicts int32
-		}{{false, 0}, {true, 0}, {true, 3}} {
+			isRetry   bool // of an attempt that has not arrived yet
+		}{{false, 0, false}, {true, 0, false}, {true, 3, false}, {true, 0, true}} {
 			key := fmt.Sprint("cart", sequence)
 			conflicts.Store(first.conflicts)
 			leader := c.Member(c.Leader(key))
@@ -348,7 +349,7 @@ func TestARetryFindsEitherRoute(t *testing.T) {
 			}
 			for attempt := range 3 {
 				spread.Store(first.spreads == (attempt == 0))
-				call.Repeat = attempt > 0
+				call.Repeat = attempt > 0 || first.isRetry
 				reply := must(space.DecodeReply(must(leader.Node().Invoke(ctx, group, call))))
 				var n int
 				if reply.Err() != nil || grid.Unmarshal(reply.Results[len(reply.Results)-1].Entries[0].Value, &n) != nil || n != 1 {

@@ -42,7 +42,7 @@ var Layers = []Layer{
 		"replay", "concurrent Redis clients, [compared with `redis-server`](#replay-on-redis)", "kills, partition moves, cold starts",
 		[]string{"replay"}, "a short form in `make proof`",
 	},
-	{"scheduled backups", "three members under transfers, and SeaweedFS", "killed leaders, a bucket that is away, damaged objects", []string{"backups"}, ""},
+	{"scheduled backups", "three members under transfers, and SeaweedFS", "killed leaders, clocks that jump and return, a bucket that is away, damaged objects", []string{"backups"}, ""},
 	{"data pump", "members, their stores and PostgreSQL", "eight scenarios", []string{"pump-faults"}, ""},
 	{
 		"views and eventual spaces", "a secured grid, its workers and PostgreSQL; simulations of up to 1,000 instances",
