@@ -55,7 +55,18 @@ var (
 const (
 	storeBatchChanges = 32 << 10
 	storeBatchBytes   = 4 << 20
+	// memTableBytesPerChange scales the batch down with the memtable, and so with the member's memory. A decoded change takes
+	// about 200 bytes however small it is, and the pump holds several batches.
+	memTableBytesPerChange = 512
 )
+
+// storeBatch returns the number of changes in a batch for a store.
+func storeBatch(cfg *store.Config) int {
+	if cfg.MemTableBytes == 0 {
+		return storeBatchChanges
+	}
+	return int(min(max(cfg.MemTableBytes/memTableBytesPerChange, datapump.DefaultBatchChanges), storeBatchChanges))
+}
 
 // openRecord opens the store that cfg describes and starts the pump. A damaged store is set aside, and a new one is filled from
 // the member's partitions; until it is, it does not count as a store to start from,
@@ -80,7 +91,7 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 		Name: StoreSinkName, Sink: r.writer, Logger: cfg.Logger,
 		// The member's partitions are the truth: a store that holds another
 		// history belongs to a replica that was replaced or started cold.
-		Takeover: true, Linger: writer.Linger, BatchChanges: storeBatchChanges, BatchBytes: storeBatchBytes, Alarms: alarms,
+		Takeover: true, Linger: writer.Linger, BatchChanges: storeBatch(&cfg), BatchBytes: storeBatchBytes, Alarms: alarms,
 		HeldBack: func() bool { return holdsBack(r.node.Load(), StoreSinkName) },
 	})
 	if err != nil {

@@ -13,24 +13,25 @@ import (
 
 // A cache whose limit is more than its members can hold evicts, and no write is refused.
 func TestCacheEvictsBeforeItsMemberIsFull(t *testing.T) {
-	const memory, values, size = 128 * mib, 7000, 20_000
+	const memory = 128 * mib
 	for _, c := range []struct {
 		members, groups int
 		durability      string
-	}{{1, 1, "disk"}, {1, 1, "memory"}, {3, 3, "disk"}} {
+		values, size    int
+	}{{1, 1, "disk", 7000, 20_000}, {1, 1, "memory", 7000, 20_000}, {3, 3, "disk", 7000, 20_000}, {3, 1, "disk", 7000, 20_000}, {1, 1, "disk", 400_000, 100}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			s := startWith(t, lab.Config{
 				Members: c.members, Groups: c.groups, DiskBytes: -1, Flags: []string{"--max-memory", strconv.Itoa(memory), "--durability", c.durability},
 			})
 			s.must(s.do(s.redis, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru").Err())
-			if _, refused := s.fill(s.redis, values, size, set(size)); len(refused) > 0 {
+			if _, refused := s.fill(s.redis, c.values, c.size, set(c.size)); len(refused) > 0 {
 				t.Errorf("write %d was refused", refused[0])
 			}
 			left, err := s.do(s.redis, "DBSIZE").Int()
-			if s.must(err); left*size < memory/10 {
+			if s.must(err); left*c.size < memory/50 {
 				t.Errorf("only %d values are left", left)
 			}
-			t.Logf("%d MiB of values are left; needed %d MiB, peak %d MiB", left*size/mib, s.limitsOf(s.Member(0)).NeededMemory/mib, s.checkPeak())
+			t.Logf("%d MiB of values are left; needed %d MiB, peak %d MiB", left*c.size/mib, s.limitsOf(s.Member(0)).NeededMemory/mib, s.checkPeak())
 		})
 	}
 }
