@@ -3,7 +3,6 @@ package space_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -35,12 +34,9 @@ func TestChecksOfOneCommandAreBounded(t *testing.T) {
 	if r := apply(t, p, 1, checks(8)); r.Code != space.OK {
 		t.Error("a few checks:", r.Err())
 	}
-	begun := time.Now()
-	if r := apply(t, p, 1, checks(space.MaxOps)); r.Code == space.OK || r.Results[r.Failed].Code != space.CodeTooLarge {
-		t.Error("many checks:", r.Err())
-	}
-	if d := time.Since(begun); d > 2*time.Second {
-		t.Errorf("they took %v", d)
+	const mostChecked = 9 // of 16,000 changes each
+	if r := apply(t, p, 1, checks(space.MaxOps)); r.Code == space.OK || r.Results[r.Failed].Code != space.CodeTooLarge || r.Failed > mostChecked {
+		t.Errorf("many checks: %v at operation %d", r.Err(), r.Failed)
 	}
 	if r := apply(t, p, 1, space.Command{Ops: []space.Op{checkMatch(p.Status().Seq, map[string]any{"v": 1})}}); r.Code != space.OK {
 		t.Error("the next command:", r.Err())
