@@ -89,7 +89,8 @@ func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invoca
 			return nil, acrossError(err)
 		}
 		named := *call
-		if x.keep = handler.Remember; call.ID == "" {
+		x.keep = handler.Remember
+		if call.ID == "" {
 			named.ID, x.keep = fmt.Sprintf("\x00%x.%x", call.Session, call.Sequence), left+recordMargin
 		}
 		x.recordKey = dedupKey(&named, g.Partitions())

@@ -156,7 +156,8 @@ func (s *stepSource) writesByPartition() []*cluster.TxnPart {
 	start := 0 // of the last part
 	for _, x := range s.tx.order {
 		first := len(s.ops)
-		if s.ops = x.appendWrite(s.ops, true); len(s.ops) == first {
+		s.ops = x.appendWrite(s.ops, true)
+		if len(s.ops) == first {
 			continue
 		}
 		x.setPlace(s.ops[first:], placed)

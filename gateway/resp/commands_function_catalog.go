@@ -60,7 +60,8 @@ func readStoredCatalog(r libraryReader) (c storedCatalog, err error) {
 	if value == nil {
 		return c, err
 	}
-	if c.indexed = bytes.HasPrefix(value, []byte(indexedMark)); c.indexed {
+	c.indexed = bytes.HasPrefix(value, []byte(indexedMark))
+	if c.indexed {
 		_, err = fmt.Sscanf(string(value), totalsFormat, &c.slots, &c.totals.Functions, &c.totals.Bytes)
 	} else {
 		err = grid.Unmarshal(value, &c.plain)

@@ -60,7 +60,7 @@ func decodeSharedResponse(o *Op) (r sharedReply, ok bool) {
 }
 
 // prepareSharedReply validates the identity of a call in the commit c. CodeForgotten means that the call must not take
-// effect here, and CodeFull that the table of replies has no room for now.
+// effect here, and CodeFull that the table of replies is full until earlier ones expire.
 func (p *Partition) prepareSharedReply(c *Command, o *Op) Code {
 	r, ok := decodeSharedResponse(o)
 	// The home also records the reply of c itself, whose place a call of the same session must leave alone.
