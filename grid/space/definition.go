@@ -94,6 +94,11 @@ type Definition struct {
 	// Package grid refuses a value whose field says another key, and fills in one
 	// that is missing; the state machine itself does not look at it.
 	Key string
+	// KeyFields replaces Key for a key of several fields. Their texts are separated by colons in it, and a
+	// backslash escapes a colon or a backslash. It needs LevelConstraints.
+	KeyFields []string
+	// Constraints are checked for every write. They need LevelConstraints.
+	Constraints []Constraint
 	// Indexes are over one field or several each.
 	Indexes []Index
 	// Fields declares fields and their types, so that a template or a predicate
@@ -252,6 +257,8 @@ func (d *Definition) Validate() error {
 		return bad("a space of opaque bytes has no fields to declare, index or take keys from")
 	case len(d.Fields) > MaxFields:
 		return bad("at most %d declared fields", MaxFields)
+	case d.constraintProblem() != "":
+		return bad("%s", d.constraintProblem())
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.Source.Columns != Columns{} && len(d.numberedFields()) > MaxExtraBytes:
@@ -303,6 +310,7 @@ func (d *Definition) Clone() Definition {
 		c.Indexes[i] = Index{Name: x.Name, Fields: slices.Clone(x.Fields), Ordered: x.Ordered}
 	}
 	c.Fields = slices.Clone(d.Fields)
+	c.KeyFields, c.Constraints = slices.Clone(d.KeyFields), cloneConstraints(d.Constraints)
 	c.Extra = slices.Clone(d.Extra)
 	return c
 }

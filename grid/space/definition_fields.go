@@ -29,7 +29,9 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
-	return append(appendColumns(d.appendEviction(b), d.Source.Columns), d.Extra...)
+	b = appendColumns(d.appendEviction(b), d.Source.Columns)
+	b = d.appendConstraints(b)
+	return append(b, d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -62,6 +64,10 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source.Limits = readLimits(&value)
 		case fieldColumns:
 			d.Source.Columns = readColumns(&value)
+		case fieldConstraints:
+			d.Constraints = value.constraints()
+		case fieldKeyFields:
+			d.KeyFields = value.names()
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -78,6 +84,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case len(d.Constraints) > 0, len(d.KeyFields) > 0:
+		return LevelConstraints
 	case d.Source.Columns != Columns{}:
 		return LevelTables
 	case d.Evict != EvictToArchive:
@@ -103,6 +111,7 @@ func (d *Definition) Bare() Definition {
 	bare.Mode, bare.MaxSize, bare.OfflineFor, bare.Collisions, bare.Origins, bare.Extra = Partitioned, 0, 0, 0, 0, nil
 	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
 	bare.MemoryLimit, bare.Evict, bare.SharedLimit = d.archiveLimit(), EvictToArchive, false
+	bare.Constraints, bare.KeyFields = nil, nil
 	bare.Fields = d.listedFields()
 	return bare
 }

@@ -89,6 +89,9 @@ func (e *Error) Is(target error) bool {
 	if t, ok := target.(interface{ Covers(c Code) bool }); ok {
 		return t.Covers(e.Code)
 	}
+	if kinds, ok := target.(violated); ok {
+		return e.violates(kinds)
+	}
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }

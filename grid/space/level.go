@@ -101,6 +101,10 @@ const (
 	// It also lets the changelog describe claims and delays, and indexes a catalog of many function libraries.
 	LevelSharedCalls Level = 22
 
+	// LevelConstraints lets a space have constraints, a key of several fields, and the types of SQL for dates,
+	// times of day, UUIDs and enums.
+	LevelConstraints Level = 23
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelSharedCalls
+	NewestLevel = LevelConstraints
 )

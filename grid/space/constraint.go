@@ -1,0 +1,231 @@
+package space
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+)
+
+// The numbered fields of a definition that have its Constraints and its KeyFields.
+const (
+	fieldConstraints = 50
+	fieldKeyFields   = 51
+)
+
+// Limits of constraints. They share MaxExtraBytes with the other numbered fields of their space.
+const (
+	MaxConstraints      = 128 // of one space, with the foreign keys that refer to it
+	MaxConstraintFields = 32  // of one constraint, and of one key
+)
+
+// ConstraintKind says what a [Constraint] demands.
+type ConstraintKind uint8
+
+// The kinds of constraints. Each means what it does in SQL. An absent field counts as null.
+const (
+	Unique     ConstraintKind = iota + 1 // no two entries have equal values in Fields
+	ForeignKey                           // an entry of Parent has the values of Fields, unless one of them is null
+	Check                                // Condition is not false
+	NotNull                              // the one field is not null
+	MaxLength                            // the text of the one field has at most Length characters
+	// Referenced is the other side of a ForeignKey, which the grid keeps in the definition of its Parent.
+	// Its Fields are those of this space, and its Parent and ParentFields name the space that refers to them.
+	Referenced
+)
+
+var constraintWords = [...]string{
+	Unique: "unique", ForeignKey: "foreign-key", Check: "check", NotNull: "not-null", MaxLength: "max-length", Referenced: "referenced",
+}
+
+// String returns the word used in listings and in JSON.
+func (k ConstraintKind) String() string {
+	if k >= Unique && k <= Referenced {
+		return constraintWords[k]
+	}
+	return fmt.Sprintf("constraint(%d)", uint8(k))
+}
+
+// DeleteAction says what the removal of an entry does to those whose ForeignKey refers to it.
+type DeleteAction uint8
+
+// The actions of a foreign key.
+const (
+	NoAction DeleteAction = iota // the removal is refused if such an entry is left at the commit
+	Cascade                      // they are deleted
+	SetNull                      // their Fields become null
+)
+
+// String returns the word used in listings and in JSON.
+func (a DeleteAction) String() string {
+	switch a {
+	case NoAction:
+		return "no-action"
+	case Cascade:
+		return "cascade"
+	case SetNull:
+		return "set-null"
+	}
+	return fmt.Sprintf("action(%d)", uint8(a))
+}
+
+// Constraint is a rule for the entries of a space. A write that would break it fails with a [*ConstraintError], at
+// every port. It needs LevelConstraints.
+type Constraint struct {
+	// Name is unique among the constraints of its space, and appears in errors.
+	Name string
+	Kind ConstraintKind
+	// Fields are names of top-level fields, not paths. A Check has none.
+	Fields []string
+	// Condition is in the language of filters. A Unique with one applies only to the entries that match it.
+	Condition string
+	// NullsEqual makes a Unique take null for a value. By default an entry with a null in Fields collides with none.
+	NullsEqual bool
+	// Length is the limit of a MaxLength.
+	Length int
+	// Parent names the space to which a ForeignKey refers. ParentFields are its key fields in their order, which is
+	// the default, or the Fields of one of its Unique constraints that has no Condition.
+	Parent       string
+	ParentFields []string
+	OnDelete     DeleteAction
+	// Verified is set by the grid, and is 0 until the entries that are older than the constraint have been checked.
+	Verified uint64
+}
+
+// KeyNames returns the fields that spell the key of an entry, or nil if the space has none. Do not modify the result.
+func (d *Definition) KeyNames() []string {
+	if d.Key != "" {
+		return []string{d.Key}
+	}
+	return d.KeyFields
+}
+
+// constraintProblem says what is wrong with the constraints or key fields of d, or returns "".
+func (d *Definition) constraintProblem() string {
+	switch {
+	case len(d.Constraints) == 0 && len(d.KeyFields) == 0:
+		return ""
+	case d.Shape != ShapeFields:
+		return "only a space of fields has constraints or key fields"
+	case len(d.KeyFields) > 0 && (d.Key != "" || len(d.KeyFields) < 2 || !namesOK(d.KeyFields)):
+		return fmt.Sprintf("a key of several fields has 2 to %d different ones, and excludes a key field", MaxConstraintFields)
+	case len(d.Constraints) > MaxConstraints:
+		return fmt.Sprintf("at most %d constraints", MaxConstraints)
+	case len(d.numberedFields()) > MaxExtraBytes:
+		return fmt.Sprintf("its constraints, limits, defaults and types take more than %d bytes", MaxExtraBytes)
+	}
+	for i := range d.Constraints {
+		c := &d.Constraints[i]
+		if problem := c.problem(); problem != "" {
+			return fmt.Sprintf("constraint %q: %s", c.Name, problem)
+		}
+		if c.Kind != Referenced && slices.ContainsFunc(d.Constraints[:i], func(o Constraint) bool { return o.Name == c.Name && o.Kind != Referenced }) {
+			return fmt.Sprintf("two constraints are named %q", c.Name)
+		}
+	}
+	return ""
+}
+
+func (c *Constraint) problem() string {
+	refers := c.Kind == ForeignKey || c.Kind == Referenced
+	switch {
+	case c.Name == "" || len(c.Name) > MaxNameBytes:
+		return fmt.Sprintf("a name has 1 to %d bytes", MaxNameBytes)
+	case c.Kind < Unique || c.Kind > Referenced || c.OnDelete > SetNull:
+		return "its kind or action is unknown"
+	case (c.Kind == Check) != (len(c.Fields) == 0) || !namesOK(c.Fields) || !namesOK(c.ParentFields):
+		return fmt.Sprintf("a check has no fields, and any other constraint 1 to %d different ones", MaxConstraintFields)
+	case (c.Kind == NotNull || c.Kind == MaxLength) && len(c.Fields) != 1:
+		return "it is about one field"
+	case (c.Kind == MaxLength) != (c.Length > 0) || c.Length < 0 || c.Length > MaxValueBytes:
+		return fmt.Sprintf("a maximum length is 1 to %d, and no other constraint has one", MaxValueBytes)
+	case refers != (c.Parent != ""), !refers && (len(c.ParentFields) > 0 || c.OnDelete != NoAction):
+		return "a foreign key names its parent space, and no other constraint has one"
+	case len(c.ParentFields) > 0 && len(c.ParentFields) != len(c.Fields):
+		return "it has as many fields as it refers to"
+	case c.NullsEqual && c.Kind != Unique:
+		return "only a unique constraint takes nulls as equal"
+	}
+	return c.conditionProblem()
+}
+
+func (c *Constraint) conditionProblem() string {
+	switch {
+	case c.Condition == "" && c.Kind != Check:
+		return ""
+	case c.Kind != Check && c.Kind != Unique:
+		return "only a check or a unique constraint has a condition"
+	}
+	if _, err := predicate.Parse(c.Condition); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+func namesOK(names []string) bool {
+	for i, name := range names {
+		if name == "" || len(name) > MaxNameBytes || slices.Contains(names[:i], name) {
+			return false
+		}
+	}
+	return len(names) <= MaxConstraintFields
+}
+
+func cloneConstraints(list []Constraint) []Constraint {
+	if len(list) == 0 {
+		return nil
+	}
+	list = slices.Clone(list)
+	for i := range list {
+		list[i].Fields, list[i].ParentFields = slices.Clone(list[i].Fields), slices.Clone(list[i].ParentFields)
+	}
+	return list
+}
+
+// appendConstraints appends the numbered fields for the constraints and key fields of d, if it has any.
+func (d *Definition) appendConstraints(dst []byte) []byte {
+	if len(d.Constraints) > 0 {
+		var b []byte
+		for i := range d.Constraints {
+			b = binary.AppendUvarint(d.Constraints[i].appendRule(b), d.Constraints[i].Verified)
+		}
+		dst = appendBytes(binary.AppendUvarint(dst, fieldConstraints), b)
+	}
+	if len(d.KeyFields) > 0 {
+		dst = appendBytes(binary.AppendUvarint(dst, fieldKeyFields), appendNames(nil, d.KeyFields))
+	}
+	return dst
+}
+
+// appendRule appends all of c but Verified.
+func (c *Constraint) appendRule(b []byte) []byte {
+	b = append(appendString(b, c.Name), byte(c.Kind), boolByte(c.NullsEqual), byte(c.OnDelete))
+	b = binary.AppendVarint(appendString(appendNames(b, c.Fields), c.Condition), int64(c.Length))
+	return appendNames(appendString(b, c.Parent), c.ParentFields)
+}
+
+func appendNames(b []byte, names []string) []byte {
+	b = binary.AppendUvarint(b, uint64(len(names)))
+	for _, name := range names {
+		b = appendString(b, name)
+	}
+	return b
+}
+
+func (d *decoder) constraints() (list []Constraint) {
+	for len(d.b) > 0 {
+		c := Constraint{Name: d.string(), Kind: ConstraintKind(d.u8()), NullsEqual: d.u8() == 1, OnDelete: DeleteAction(d.u8())}
+		c.Fields, c.Condition, c.Length = d.names(), d.string(), int(d.varint())
+		c.Parent, c.ParentFields, c.Verified = d.string(), d.names(), d.uvarint()
+		list = append(list, c)
+	}
+	return list
+}
+
+func (d *decoder) names() (names []string) {
+	for range d.count(MaxConstraintFields, 1) {
+		names = append(names, d.string())
+	}
+	return names
+}
