@@ -19,6 +19,11 @@ type Alteration struct {
 	// AddFields declares fields, or changes the type of those already declared. DropFields are paths.
 	AddFields  []space.Field
 	DropFields []string
+	// AddConstraints replaces those of the same names. AlterSpace then blocks until the stored entries have been checked.
+	// If one breaks a new constraint, the constraints are as before, and the error is a [*ConstraintError] that names it.
+	// They need [space.LevelConstraints]. DropConstraints are names.
+	AddConstraints  []space.Constraint
+	DropConstraints []string
 	// A ClaimLease of 0 selects the default, and a MaxAttempts of 0 means no limit. See
 	// space.Definition.
 	ClaimLease  *time.Duration
@@ -51,7 +56,7 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
-		Lease: a.Lease, LargeHashes: a.LargeHashes, Evict: a.Evict,
+		Lease: a.Lease, LargeHashes: a.LargeHashes, Evict: a.Evict, AddConstraints: a.AddConstraints, DropConstraints: a.DropConstraints,
 	}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)

@@ -37,6 +37,17 @@ var (
 	ErrUnknownHandler = cluster.ErrUnknownHandler
 )
 
+// Violations of constraints, for errors.Is. Nothing was written. Each also matches ErrInvalid, and errors.As finds a
+// [*ConstraintError] in it. So it does in the error of a handler that has failed with one.
+var (
+	ErrDuplicate  = space.ErrDuplicate  // another entry has the unique value
+	ErrForeignKey = space.ErrForeignKey // the entry refers to none, or others still refer to it
+	ErrCheck      = space.ErrCheck      // a value is null, too long, no label of its enum, or fails a condition
+)
+
+// ConstraintError names the constraint that a write would have broken.
+type ConstraintError = space.ConstraintError
+
 // ErrCrossPartition means that an atomic batch, a part of a scatter, or a handler below level 18 has left its one partition.
 var ErrCrossPartition = errors.New("grid: the keys of one atomic batch lie in several partitions (give them a common {tag}, or use Transact)")
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -48,6 +49,8 @@ type handlerRegistry struct {
 
 	scatterSlots chan struct{}
 	port         atomic.Pointer[Handler] // of access.PortUnit
+	// write returns the handler of access.WriteUnit, which appears in the metrics once it is used.
+	write atomic.Pointer[func() *hostedHandler]
 }
 
 var _ cluster.Invoker = (*handlerRegistry)(nil)
@@ -59,6 +62,7 @@ func newHandlers(host *hosting.Host, c *Config) *handlerRegistry {
 	for _, unit := range c.Units {
 		host.Expect(unit, true)
 	}
+	host.Expect(access.WriteUnit, true)
 	host.Deployments.Begin(c.Units)
 	return &handlerRegistry{byName: map[handlerName]*hostedHandler{}, host: host, scatterSlots: newScatterSlots()}
 }
@@ -156,7 +160,19 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 	return ops, err
 }
 
+// hostWrites registers the handler of access.WriteUnit.
+func (h *handlerRegistry) hostWrites(g *Grid) {
+	h.grid.Store(g)
+	h.write.Store(new(sync.OnceValue(func() *hostedHandler {
+		return g.hostHandler(access.WriteUnit, checked.Handler, writeHandler{g.unguarded.State})
+	})))
+	h.host.Expect(access.WriteUnit, false)
+}
+
 func (h *handlerRegistry) find(call *cluster.Invocation) *hostedHandler {
+	if write := h.write.Load(); call.Unit == access.WriteUnit && write != nil {
+		return (*write)()
+	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.byName[handlerName{call.Unit, call.Handler}]

@@ -116,7 +116,7 @@ func (a *dedupRecord) refuse(err error) (meant bool) {
 	refusal := refusalOf(err)
 	a.Response, a.Refused, a.Code, a.Message = nil, true, refusal.Code, refusal.Message
 	_, meant = errors.AsType[*HandlerError](err)
-	return meant && refusal.Code != codePanic && router.TransientCode(err) == ""
+	return (meant || isViolation(err)) && refusal.Code != codePanic && router.TransientCode(err) == ""
 }
 
 // appendTo appends the operations that return the outcome to the caller: see responseOf in package handle.

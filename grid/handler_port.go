@@ -75,6 +75,7 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 	s := newGroupSource(ctx, call, v, nil)
 	tx, port := &s.tx, &hosting.PortTxn{Receivers: v.Receivers}
 	response, err := (*handler).Serve(hosting.WithOptions(ctx, hosting.Options{Txn: port}), &s.run.txn, call.Body)
+	err = tx.thenCheck(err)
 	if slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.torn }) {
 		// The checks abort this command, and the call runs again in the queue of that key.
 		return append(s.command(false), respond(nil)), nil

@@ -18,6 +18,8 @@ const (
 	codePanic    = "panic"
 	codeTimeout  = "timeout"
 	codeIDReused = "id-reused"
+	// codeConstraint is that of a run whose writes break a constraint.
+	codeConstraint = "grid.constraint"
 )
 
 // errAbandoned ends a run whose caller has already been told of the timeout.
@@ -98,6 +100,8 @@ func refusalOf(err error) *HandlerError {
 	}
 	refusal, ok := errors.AsType[*HandlerError](err)
 	switch {
+	case !ok && isViolation(err):
+		return &HandlerError{Code: codeConstraint, Message: err.Error()}
 	case !ok:
 		return &HandlerError{Message: err.Error()}
 	case refusal.Code != "":
@@ -151,6 +155,8 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 		tx.broken = ErrUnknownHandler
 	case router.TransientCode(err) != "":
 		h.task.FailTransiently(err)
+	case !refused && isViolation(err):
+		h.task.Count(hosting.Refused)
 	case !refused:
 		h.task.Fail(err)
 	case refusal.Code != codePanic:
@@ -173,5 +179,6 @@ func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 	run := tx.handler
 	run.wholeQueries = h.Across
 	run.scope = hosting.Run{Context: tx.ctx, Task: h.task, RefuseWrites: h.RefuseWrites}
-	return h.Serve(&run.scope, &run.txn, run.call.Body)
+	response, err = h.Serve(&run.scope, &run.txn, run.call.Body)
+	return response, tx.thenCheck(err)
 }

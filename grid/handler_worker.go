@@ -49,7 +49,7 @@ func (h *hostedHandler) serveMember(ctx context.Context, unit, name string, requ
 	if err != nil {
 		refusal := refusalOf(err)
 		result = workerrun.Result{Outcome: workerrun.Failed, Code: refusal.Code, Body: []byte(refusal.Message)}
-		if _, meant := errors.AsType[*HandlerError](err); meant {
+		if _, meant := errors.AsType[*HandlerError](err); meant || isViolation(err) {
 			result.Outcome = workerrun.Refused
 		}
 	}

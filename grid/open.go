@@ -65,6 +65,8 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	g.host.SetPubSub(m.Node.PubSub())
 	g.router = handlerGuard{meteredRoutes{viewRoutes{g.router, g.views}, &m.Node.Monitor().Embedded}}
 	g.initHandle()
+	g.handlers.hostWrites(g)
+	g.offerVerifier()
 	m.Node.Monitor().Extend(g.samplePartialQueries)
 	m.Node.Monitor().Extend(g.sampleMissingQueues)
 	m.StartReaders(readers.Config{

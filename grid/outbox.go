@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -46,7 +47,7 @@ func (o *batchOutbox) send(ctx context.Context, b *Batch) {
 		wg.Go(func() { r.Read(ctx, cluster.Linearizable, o.lookups) })
 	}
 	for _, calls := range o.rounds {
-		r.Do(ctx, calls)
+		checked.Do(ctx, r, &b.g.handle, calls)
 		if !b.atomic {
 			b.retryInParts(ctx, calls)
 		}

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -81,7 +82,7 @@ func (b *Batch) resend(ctx context.Context, c *cluster.Call, indexes []int) {
 		for _, i := range part {
 			b.assign(next, i)
 		}
-		if b.g.router.Do(ctx, []*cluster.Call{next}); rejected(next) {
+		if checked.Do(ctx, b.g.router, &b.g.handle, []*cluster.Call{next}); rejected(next) {
 			b.resend(ctx, next, part)
 		}
 		b.readOutsideLog(ctx, next)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -98,6 +99,12 @@ type txEntry struct {
 	table      bool
 	incomplete *space.Definition
 
+	// def is nil in the parent of steps, which have checked the constraints. checked has the fields with which those last
+	// held, at first the stored ones, and mark tells the partition so: see Tx.CheckConstraints.
+	def     *space.Definition
+	checked []byte
+	mark    uint64
+
 	dropped bool // it was written, and the write was taken back: entry is not the stored one
 	// speculative means that the entry was read from the uncommitted writes of a preceding
 	// transaction. It has no version yet. If its batch is not merged, the commit validates kind
@@ -123,6 +130,9 @@ type txEntry struct {
 func (x *txEntry) found(e *space.Entry, present bool) {
 	x.looked, x.stored, x.version = true, present, e.Version
 	x.storedStructure = present && e.Kind.IsStructure()
+	if present && e.Kind == Fields {
+		x.checked = e.Value
+	}
 	if present && !x.written {
 		x.entry, x.present = entryOf(*e), true
 	}
@@ -137,6 +147,7 @@ type txQuery struct {
 	condition []byte
 	bound     []byte // where an ordered result ends; nil if all matches count
 	seq       space.Seq
+	hidden    bool // no claimed or delayed entry may match either
 }
 
 // Transact runs f as a transaction and commits its writes atomically, across any spaces and
@@ -169,6 +180,7 @@ type txQuery struct {
 //   - ErrConflict, ErrLocked or another error that tells what blocked the transaction when it timed
 //     out.
 //   - ErrTooLarge, if it exceeds a limit such as [MaxTransactionKeys].
+//   - [ErrDuplicate] or [ErrForeignKey], if its writes break a constraint.
 //   - An *[UnknownTransactionError].
 //
 // On a member, f reads that member's replicas, which may be stale like any other read that the commit
@@ -180,7 +192,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	if options.Txn != nil && options.Txn.Steps > 0 {
 		return g.transact(ctx, options, func(s *gridSource) error { return s.runSteps(f) })
 	}
-	return g.transact(ctx, options, func(s *gridSource) error { return f(&s.tx) })
+	return g.transact(ctx, options, func(s *gridSource) error { return s.tx.thenCheck(f(&s.tx)) })
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every
@@ -233,7 +245,7 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 			e.Value, err = declared.Value(def, e.Key, e.Kind, e.Value)
 		}
 		if err == nil {
-			err = def.CheckLimits(e.Key, e.Kind, e.Value)
+			err = checkLimits(def, e.Key, e.Value)
 		}
 		if err != nil {
 			return err
@@ -246,6 +258,11 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	written := Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
 	if def != nil {
 		written.Value = x.completedWrite(def, e.Value)
+	}
+	if def != nil && x.incomplete == nil { // otherwise the partition checks the completed value
+		if err := constraint.CheckEntry(def, e.Key, written.Value); err != nil {
+			return err
+		}
 	}
 	if e.Lease == hosting.KeepLease && tx.source.forPort() {
 		x.lease, x.keepsLease = tx.leaseKept(x)
@@ -307,7 +324,7 @@ func (tx *Tx) remove(spaceName string, key []byte, deleted bool) (Entry, error) 
 	tx.placeRemoval(x)
 	x.elements = nil
 	x.entry, x.present, x.written, x.deleted = Entry{Key: taken.Key}, false, true, deleted
-	return taken, nil
+	return taken, tx.actOnChildren(x.def, taken.Value)
 }
 
 // touch returns the transaction's view of an entry, whether or not it was read.
@@ -328,7 +345,7 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	}
 	x, err := tx.entry(txnKey{def.ID, string(key)}, p)
 	if x != nil {
-		x.table = def.Source.Number != 0
+		x.def, x.table = def, def.Source.Number != 0
 	}
 	return x, err
 }

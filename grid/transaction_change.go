@@ -1,9 +1,11 @@
 package grid
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
@@ -35,7 +37,12 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if op.Match != 0 {
 		return Entry{}, &space.Error{Code: space.CodeInvalid, Detail: "IfVersion in a transaction", Hint: "leave it out, or use If"}
 	}
-	e, err := tx.read(spaceName, op.Key, false)
+	return tx.mutate(def, &op, lease, renews)
+}
+
+// mutate applies an OpChange. The entry gets the given lease if renews is set.
+func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, renews bool) (Entry, error) {
+	e, err := tx.read(def.Name, op.Key, false)
 	creates := errors.Is(err, ErrNotFound) && op.Flags&space.FlagCreate != 0 && op.Predicate == nil
 	switch {
 	case creates:
@@ -49,9 +56,9 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 		return Entry{}, err
 	}
 	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
-		return Entry{}, declared.Explain(&op, err)
+		return Entry{}, declared.Explain(op, err)
 	}
-	if err := def.CheckLimits(op.Key, e.Kind, e.Value); err != nil {
+	if err := cmp.Or(constraint.CheckEntry(def, op.Key, e.Value), def.CheckLimits(op.Key, e.Kind, e.Value)); err != nil {
 		return Entry{}, err
 	}
 	x := tx.lookup(txnKey{def.ID, string(op.Key)})
@@ -87,6 +94,12 @@ func (tx *Tx) Ack(c *Claim) error {
 	x, err := tx.touch(c.Space, c.Entry.Key)
 	if err != nil {
 		return err
+	}
+	if x.checked == nil && c.Entry.Kind == Fields {
+		x.checked = c.Entry.Value
+	}
+	if x.checked == nil && x.def.NeedsTransaction(&space.Op{Code: space.OpAck}) {
+		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without its entry, to which others may refer", Hint: "give the claim as it was granted"}
 	}
 	x.token, x.looked, x.stored, x.version = c.Token, true, false, 0
 	x.present = x.present && x.written

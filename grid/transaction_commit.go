@@ -101,7 +101,11 @@ func (s *gridSource) countOps(sizes map[space.PartitionID]int, writes bool) {
 
 // check returns the operation that fails if the search has new matches.
 func (q *txQuery) check() space.Op {
-	return space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Value: q.bound, Match: q.seq}
+	op := space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Value: q.bound, Match: q.seq}
+	if q.hidden {
+		op.Target = 1
+	}
+	return op
 }
 
 // acks reports whether the transaction acknowledges a claim on the entry.
@@ -111,7 +115,7 @@ func (x *txEntry) acks() bool { return x.token != Token{} }
 func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 	switch {
 	case x.acks() && writes:
-		ops = append(ops, space.Op{Code: space.OpAck, Space: x.key.space, Token: x.token})
+		ops = append(ops, space.Op{Code: space.OpAck, Space: x.key.space, Token: x.token, Target: x.mark})
 	case x.job != nil && x.job.searched && !x.acks():
 		ops = append(ops, space.Op{Code: space.OpCheck, Space: x.key.space, Key: x.entry.Key, Match: x.job.version, Target: uint64(space.JobDelayed)})
 	case x.content != nil && !x.acks():
@@ -127,7 +131,7 @@ func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 
 // appendWrite appends the entry's write or removal, if writes is set.
 func (x *txEntry) appendWrite(ops []space.Op, writes bool) []space.Op {
-	op := space.Op{Code: space.OpTake, Space: x.key.space, Key: x.entry.Key}
+	op := space.Op{Code: space.OpTake, Space: x.key.space, Key: x.entry.Key, Target: x.mark}
 	switch {
 	case !writes, !x.written:
 		return ops

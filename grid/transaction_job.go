@@ -199,6 +199,7 @@ func (tx *Tx) fetchJob(jobs jobSource, x *txEntry) error {
 	}
 	if x.job = (&txJob{searched: true, version: found.Entry.Version}); found.Exists && !x.written {
 		x.job.waiting = &Entry{Key: x.entry.Key, Value: found.Entry.Value, Kind: found.Entry.Kind}
+		x.checked = x.left()
 	}
 	return nil
 }
@@ -263,6 +264,7 @@ func (x *txEntry) appendJobWrite(ops []space.Op) []space.Op {
 	}
 	if job.cancelled && left.stored && left.present {
 		ops = append(ops, on(space.OpTake))
+		ops[len(ops)-1].Target = x.mark
 	}
 	if ops = left.appendWrite(ops, true); job.waiting != nil {
 		ops = append(ops, on(space.OpDelay))

@@ -2,6 +2,7 @@ package grid
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -61,7 +62,7 @@ func (s *gridSource) runSteps(f func(tx *Tx) error) error {
 	for n, writes := 0, 0; n < s.port.Steps && len(s.tx.order)+writes < maxStepOps && s.tx.bytes < maxStepBytes; n++ {
 		s.port.Step = n
 		step.begin(s, n)
-		err := f(&step.tx)
+		err := step.tx.thenCheck(f(&step.tx))
 		s.noteContention(step)
 		switch {
 		case s.tx.conflict != nil:
@@ -101,6 +102,22 @@ func (s *stepSource) fetch(x *txEntry, _ bool) error {
 	}
 	x.found(&e, from.present)
 	return nil
+}
+
+// search runs in the parent, which has the writes of earlier steps and validates the result. Only constraints search in a step.
+func (s *stepSource) search(def *space.Definition, q txQuery, _ bool) (found []Entry, err error) {
+	stored, err := s.parent.tx.source.search(def, q, false)
+	for i := 0; i < len(stored) && err == nil; i++ {
+		if _, err = s.tx.read(def.Name, stored[i].Key, false); errors.Is(err, ErrNotFound) {
+			err = nil
+		}
+	}
+	for _, x := range s.tx.order {
+		if x.key.space == q.space && x.present && space.MatchesBoth(q.template, q.condition, x.entry.Kind, x.entry.Value) {
+			found = append(found, x.entry)
+		}
+	}
+	return found, err
 }
 
 // noteContention takes over what a step has learned for the retry, when it used the elements of a structure.

@@ -59,6 +59,9 @@ const (
 	Mark        = handle.Mark
 )
 
+// ConstraintError names the constraint that a write would have broken. Get it with errors.As.
+type ConstraintError = space.ConstraintError
+
 // Errors to test for with errors.Is. They are the values of package grid.
 var (
 	ErrNotFound    = space.ErrNotFound    // no such entry, or no match
@@ -73,6 +76,10 @@ var (
 	ErrScanRefused = space.ErrScanRefused // no index applies to the filter, and the scan would be too large
 	ErrClaimed     = space.ErrClaimed     // a worker has claimed the entry
 	ErrLocked      = space.ErrLocked      // a transaction is committing the entry
+
+	ErrDuplicate  = space.ErrDuplicate  // another entry has the unique value
+	ErrForeignKey = space.ErrForeignKey // the entry refers to none, or others still refer to it
+	ErrCheck      = space.ErrCheck      // a value is null, too long, no label of its enum, or fails a condition
 
 	ErrSpaceConflict  = control.ErrSpaceConflict // the space exists with another definition
 	ErrUnknownHandler = rpc.ErrUnknownHandler    // no unit of that name has such a handler

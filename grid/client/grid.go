@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -108,7 +109,7 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 		Partition: g.handle.PartitionOf(ops[0].Space, ops[0].Key), Ops: ops,
 		Independent: len(ops) == 1, Isolated: len(ops) > 1 && g.remote.State().Level >= space.LevelAtomic,
 	}
-	if g.remote.Do(ctx, []*router.Call{c}); c.Err != nil {
+	if checked.Do(ctx, g.remote, &g.handle, []*router.Call{c}); c.Err != nil {
 		return nil, c.Err
 	}
 	for i := range min(len(ops), len(c.Reply.Results)) {

@@ -281,6 +281,9 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 			return code
 		}
 	}
+	if code := p.checkMark(sp, o); code != OK {
+		return code
+	}
 	switch o.Code {
 	case OpWrite:
 		return p.prepareWrite(sp, o, i)

@@ -142,6 +142,8 @@ func (p *Partition) prepareJobOp(sp *entries, o *Op, i int) Code {
 		return CodeInvalid
 	case o.Code == OpWake:
 		return p.prepareWake(sp, o)
+	case o.probesConstraints() && p.Level() >= LevelConstraints:
+		return p.prepareProbe(sp, o)
 	case p.prep.returned >= maxReplyBytes:
 		return CodeTooLarge
 	}

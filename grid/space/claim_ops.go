@@ -113,6 +113,9 @@ func (p *Partition) prepareHeld(o *Op, i int) Code {
 	if p.AboutToChange(c.space, e.entry.Key) {
 		return CodeLocked // a prepared transaction acknowledges it
 	}
+	if code := p.checkMark(e.space, o); code != OK {
+		return code
+	}
 	switch o.Code {
 	case OpAck:
 		e.ends, e.hidden = number, false

@@ -184,6 +184,7 @@ type Op struct {
 	// of OpDigest, the mark; of an operation that waits, its owner: see [Waiter];
 	// of OpClear, 0 or the Result.Version of the first one in a series; of OpCheck, 0 or
 	// [JobDelayed], with which Match is the version of a delayed entry, or 0 for no entry in any state.
+	// For OpWrite, OpTake, OpAck and OpCheckMatch in a transaction, see constraint_check.go.
 	Target uint64
 	Txn    TxnID       // OpPrepare, OpDecide, OpFinish; of OpTakeMatch: it reserves what it is granted
 	Home   PartitionID // OpPrepare: the partition that decides

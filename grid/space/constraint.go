@@ -1,6 +1,8 @@
 package space
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -13,6 +15,11 @@ const (
 	fieldConstraints = 50
 	fieldKeyFields   = 51
 )
+
+// ReservationSpace has an entry for each value of a Unique constraint, which names the entry that holds it.
+//
+// Deprecated: It is internal to the grid.
+const ReservationSpace = "spacegrid.unique"
 
 // Limits of constraints. They share MaxExtraBytes with the other numbered fields of their space.
 const (
@@ -89,8 +96,21 @@ type Constraint struct {
 	Parent       string
 	ParentFields []string
 	OnDelete     DeleteAction
-	// Verified is set by the grid, and is 0 until the entries that are older than the constraint have been checked.
-	Verified uint64
+	// The grid sets the rest. A later constraint of a space has a higher Number. Verified says that the entries that are
+	// older than the constraint meet it, and Violation names one that does not. Writes are checked either way.
+	Number    uint64
+	Verified  bool
+	Violation string
+}
+
+// SameRule reports whether two constraints are equal in all that a user gives.
+func (c *Constraint) SameRule(other *Constraint) bool {
+	return bytes.Equal(c.appendRule(nil), other.appendRule(nil))
+}
+
+// SpansEntries reports whether the constraint is about several entries, so that only a transaction can check it.
+func (c *Constraint) SpansEntries() bool {
+	return c.Kind == Unique || c.Kind == ForeignKey || c.Kind == Referenced
 }
 
 // KeyNames returns the fields that spell the key of an entry, or nil if the space has none. Do not modify the result.
@@ -99,6 +119,20 @@ func (d *Definition) KeyNames() []string {
 		return []string{d.Key}
 	}
 	return d.KeyFields
+}
+
+// UniqueOn returns the Unique constraint without a condition that has the given fields in any order, or nil.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) UniqueOn(fields []string) *Constraint {
+	for i := range d.Constraints {
+		c := &d.Constraints[i]
+		if c.Kind == Unique && c.Condition == "" && len(c.Fields) == len(fields) &&
+			!slices.ContainsFunc(fields, func(name string) bool { return !slices.Contains(c.Fields, name) }) {
+			return c
+		}
+	}
+	return nil
 }
 
 // constraintProblem says what is wrong with the constraints or key fields of d, or returns "".
@@ -117,7 +151,7 @@ func (d *Definition) constraintProblem() string {
 	}
 	for i := range d.Constraints {
 		c := &d.Constraints[i]
-		if problem := c.problem(); problem != "" {
+		if problem := cmp.Or(c.problem(), c.conditionProblem(d)); problem != "" {
 			return fmt.Sprintf("constraint %q: %s", c.Name, problem)
 		}
 		if c.Kind != Referenced && slices.ContainsFunc(d.Constraints[:i], func(o Constraint) bool { return o.Name == c.Name && o.Kind != Referenced }) {
@@ -147,17 +181,21 @@ func (c *Constraint) problem() string {
 	case c.NullsEqual && c.Kind != Unique:
 		return "only a unique constraint takes nulls as equal"
 	}
-	return c.conditionProblem()
+	return ""
 }
 
-func (c *Constraint) conditionProblem() string {
+func (c *Constraint) conditionProblem(d *Definition) string {
 	switch {
 	case c.Condition == "" && c.Kind != Check:
 		return ""
 	case c.Kind != Check && c.Kind != Unique:
 		return "only a check or a unique constraint has a condition"
 	}
-	if _, err := predicate.Parse(c.Condition); err != nil {
+	holds, err := d.ParseCondition(c.Condition)
+	if err == nil {
+		_, err = predicate.Not(holds)
+	}
+	if err != nil {
 		return err.Error()
 	}
 	return ""
@@ -188,7 +226,8 @@ func (d *Definition) appendConstraints(dst []byte) []byte {
 	if len(d.Constraints) > 0 {
 		var b []byte
 		for i := range d.Constraints {
-			b = binary.AppendUvarint(d.Constraints[i].appendRule(b), d.Constraints[i].Verified)
+			c := &d.Constraints[i]
+			b = appendString(append(binary.AppendUvarint(c.appendRule(b), c.Number), boolByte(c.Verified)), c.Violation)
 		}
 		dst = appendBytes(binary.AppendUvarint(dst, fieldConstraints), b)
 	}
@@ -198,7 +237,7 @@ func (d *Definition) appendConstraints(dst []byte) []byte {
 	return dst
 }
 
-// appendRule appends all of c but Verified.
+// appendRule appends all of c that a user gives.
 func (c *Constraint) appendRule(b []byte) []byte {
 	b = append(appendString(b, c.Name), byte(c.Kind), boolByte(c.NullsEqual), byte(c.OnDelete))
 	b = binary.AppendVarint(appendString(appendNames(b, c.Fields), c.Condition), int64(c.Length))
@@ -217,7 +256,8 @@ func (d *decoder) constraints() (list []Constraint) {
 	for len(d.b) > 0 {
 		c := Constraint{Name: d.string(), Kind: ConstraintKind(d.u8()), NullsEqual: d.u8() == 1, OnDelete: DeleteAction(d.u8())}
 		c.Fields, c.Condition, c.Length = d.names(), d.string(), int(d.varint())
-		c.Parent, c.ParentFields, c.Verified = d.string(), d.names(), d.uvarint()
+		c.Parent, c.ParentFields = d.string(), d.names()
+		c.Number, c.Verified, c.Violation = d.uvarint(), d.u8() == 1, d.string()
 		list = append(list, c)
 	}
 	return list

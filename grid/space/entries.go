@@ -25,6 +25,7 @@ type entries struct {
 	hasDecimals bool        // def.HasDecimals
 	limits      []Limit     // def.Source.Limits
 	columns     columnRules // def.Source.Columns
+	checks      EntryChecks // def.EntryChecks
 	// active is nil outside a partition. expiring and used say which of its lists have this space.
 	active         *activeSpaces
 	expiring, used bool
@@ -35,7 +36,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
-		limits: def.Source.Limits.List(), columns: def.Source.Columns.List(), evicted: new(atomic.Uint64),
+		limits: def.Source.Limits.List(), columns: def.Source.Columns.List(), checks: def.EntryChecks(), evicted: new(atomic.Uint64),
 	}
 	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))

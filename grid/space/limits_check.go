@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -40,14 +41,25 @@ func (r *Result) explained() bool {
 }
 
 func explainedError(code Code, detail string) *Error {
-	if code == CodeLoading {
-		return &Error{Code: code, Detail: detail, Hint: awaitedHint}
+	err := &Error{Code: code, Detail: detail, Hint: limitHint}
+	switch _, violation := err.constraint(); {
+	case code == CodeLoading:
+		err.Hint = awaitedHint
+	case violation:
+		err.Hint = constraintHint
+	case strings.HasSuffix(detail, uncheckedDetail):
+		err.Hint = uncheckedHint
 	}
-	return &Error{Code: code, Detail: detail, Hint: limitHint}
+	return err
 }
 
-// withinLimits is CheckLimits for the operation that is being prepared, whose result gets the explanation.
+// withinLimits checks the constraints and limits of one entry for the operation that is being prepared, whose result
+// gets the explanation.
 func (p *Partition) withinLimits(sp *entries, key []byte, kind Kind, value []byte) bool {
+	if err := sp.checks.Violation(sp.def.Name, key, value); err != nil {
+		p.explain(err)
+		return false
+	}
 	detail := exceededLimit(&sp.def, sp.limits, key, kind, value)
 	if detail != "" {
 		p.explain(explainedError(CodeInvalid, detail))

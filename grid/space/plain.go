@@ -56,7 +56,7 @@ func (p *Partition) preparePlain(o *Op, x *effect) bool {
 		return false
 	}
 	deadline, code := p.grant(sp, o.Lease)
-	if code != OK || sp.limits != nil || !sp.storesAsIs(o) {
+	if code != OK || sp.limits != nil || sp.def.Constraints != nil || !sp.storesAsIs(o) {
 		return false
 	}
 	if x.old, x.existed = sp.table.Peek(o.Key); x.existed {

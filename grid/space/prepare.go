@@ -325,11 +325,11 @@ func (pr *prepared) room(o *Op) int {
 	return min(max(o.Limit, 1), max(0, maxTouched-len(pr.effects)))
 }
 
-// blocked reports whether an operation has failed because of a lock, or because the command
+// blocked reports whether an operation has failed because of a lock, for lack of a transaction's checks, or because the command
 // has used up one of its budgets, rather than because of its own arguments or entry.
 func (pr *prepared) blocked(o *Op, code Code) bool {
 	if code != CodeTooLarge {
-		return code == CodeLocked
+		return code == CodeLocked || pr.results[len(pr.results)-1].Unchecked()
 	}
 	return o.returns() && pr.returned >= maxReplyBytes ||
 		len(o.Mutations) > 0 && pr.mutated > maxMutated || pr.work.Exhausted() || pr.cut ||

@@ -106,7 +106,7 @@ func (p *Partition) stepsOf(c *Command) (steps []stepWrite, ok bool) {
 		if p.stamped() {
 			k.place = o.Place
 		}
-		if o.isSharedResponse() && p.Level() >= LevelSharedCalls {
+		if o.isSharedResponse() && p.Level() >= LevelSharedCalls || o.Code == OpCheckMatch && p.Level() >= LevelConstraints {
 			continue
 		}
 		switch o.Code {

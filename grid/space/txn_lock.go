@@ -107,6 +107,9 @@ func (p *Partition) prepareCheckMatch(sp *entries, o *Op) Code {
 	if coming {
 		return CodeLocked
 	}
+	if o.Target != 0 && p.Level() >= LevelConstraints {
+		return p.checkHidden(sp, &f)
+	}
 	return OK
 }
 

@@ -28,6 +28,9 @@ func (o *Op) immediate() Op {
 	if now.Wait = 0; o.reservesInTxn() {
 		now.Lease, now.Txn, now.Home = 0, TxnID{}, 0
 	}
+	if o.Code == OpTake {
+		now.Target = 0 // its owner would pass for the mark of a transaction
+	}
 	return now
 }
 

@@ -33,15 +33,15 @@ func (s *sinks) operateReaders(ctx context.Context, request []byte) ([]byte, err
 	return nil, cluster.ErrUnavailable
 }
 
-// notReaderState is datapump.Config.Wants for a sink of all spaces. The positions of readers mean
-// nothing outside the grid, and change all the time.
+// notReaderState is datapump.Config.Wants for a sink of all spaces. The positions of readers and the reservations
+// of unique values mean nothing outside the grid, and change all the time.
 func (s *sinks) notReaderState(id space.ID) (bool, error) {
 	node := s.node.Load()
 	if node == nil {
 		return false, datapump.ErrUnknownSpace
 	}
-	def, ok := node.Router().State().Space(source.StateSpace)
-	return !ok || def.ID != id, nil
+	def, ok := node.Router().State().SpaceByID(id)
+	return !ok || def.Name != source.StateSpace && def.Name != space.ReservationSpace, nil
 }
 
 // writeBackOf returns the reader whose tables a sink writes, as a Source, or nil for an ordinary sink.

@@ -137,6 +137,9 @@ type AlterSpace struct {
 	LargeHashes *bool
 	// Evict needs space.LevelEviction.
 	Evict *space.Eviction
+	// These need space.LevelConstraints. An added constraint replaces one of its name.
+	AddConstraints  []space.Constraint
+	DropConstraints []string
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -297,6 +300,9 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		if len(d.B) > 0 {
 			c.Evict = codec.Optional(d, readEviction)
 		}
+		if len(d.B) > 0 {
+			c.AddConstraints, c.DropConstraints = ReadDefinition(d).Constraints, codec.List(d, space.MaxConstraints, spaceName)
+		}
 		return c
 	case kindSetDatabaseMemory:
 		return &SetDatabaseMemory{Limit: codec.Optional(d, (*codec.Decoder).Int), Evict: codec.Optional(d, readEviction)}
@@ -336,6 +342,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		return decodeAddSink(d)
 	case kindSetLimits:
 		return decodeSetLimits(d)
+	case kindVerifyConstraint:
+		return decodeVerifyConstraint(d)
 	case kindAlterSink:
 		return decodeAlterSink(d)
 	case kindRemoveSink:
@@ -419,14 +427,17 @@ func (c *AlterSpace) encode(e *codec.Encoder) {
 		codec.PutOptional(e, c.Lease, func(e *codec.Encoder, v *time.Duration) { e.Int(int64(*v)) })
 		codec.PutOptional(e, c.LargeHashes, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
 	}
-	if c.Evict != nil {
+	if c.Evict != nil || c.altersConstraints() {
 		codec.PutOptional(e, c.Evict, putEviction)
+	}
+	if c.altersConstraints() {
+		c.encodeConstraints(e)
 	}
 }
 
 // needsStructures reports whether the alteration needs space.LevelStructures or a later one.
 func (c *AlterSpace) needsStructures() bool {
-	return c.Lease != nil || c.LargeHashes != nil || c.Evict != nil
+	return c.Lease != nil || c.LargeHashes != nil || c.Evict != nil || c.altersConstraints()
 }
 
 func (c *SetSink) encode(e *codec.Encoder) {

@@ -71,6 +71,11 @@ func (s *State) after(command Command) (*State, Reply) {
 	}
 	d := &draft{State: *s}
 	reply := command.apply(d)
+	if reply.Code == OK && d.changed {
+		if refusal := d.linkConstraints(s, command); refusal.Code != OK {
+			reply = refusal
+		}
+	}
 	if reply.Code != OK || !d.changed {
 		reply.Version = s.Version
 		return nil, reply
@@ -123,7 +128,7 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return cmp.Or(s.allowsPolicy(command), s.allowsFewest(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command))
+	return cmp.Or(s.allowsPolicy(command), s.allowsFewest(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command), s.allowsConstraints(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

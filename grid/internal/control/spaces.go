@@ -10,6 +10,7 @@ import (
 func (c *CreateSpace) apply(d *draft) Reply {
 	def := cloneDefinition(&c.Definition)
 	def.ID, def.Collisions, def.Origins, def.Source = 0, 0, 0, space.Source{}
+	def.Constraints = declaredConstraints(def.Constraints)
 	d.inheritMemory(&def)
 	if err := def.Validate(); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
@@ -70,12 +71,12 @@ func cloneDefinition(d *space.Definition) space.Definition {
 	return def
 }
 
-// sameDefinition compares all but the IDs that the grid assigns, and the reader.
+// sameDefinition compares all but what the grid assigns, and the reader.
 func sameDefinition(a, b *space.Definition) bool {
 	x, y := *a, *b
 	x.ID, x.Collisions, x.Origins = 0, 0, 0
 	y.ID, y.Collisions, y.Origins = 0, 0, 0
-	x.Source = y.Source
+	x.Source, x.Constraints, y.Constraints = y.Source, declaredConstraints(x.Constraints), declaredConstraints(y.Constraints)
 	return bytes.Equal(space.AppendDefinition(nil, &x), space.AppendDefinition(nil, &y))
 }
 
@@ -115,6 +116,7 @@ func (c *AlterSpace) apply(d *draft) Reply {
 		return refuse(CodeSpaceConflict, "index %q of space %q has other fields", name, def.Name)
 	}
 	c.alterFields(&def)
+	c.alterConstraints(&def)
 	if c.Lease != nil {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)

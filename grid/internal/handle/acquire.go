@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
@@ -114,7 +115,7 @@ func (h *Handle) AcquireIn(ctx context.Context, p space.PartitionID, op space.Op
 	if op.Wait > 0 {
 		h.Router.Wait(ctx, c)
 	} else {
-		h.Router.Do(ctx, []*router.Call{c})
+		checked.Do(ctx, h.Router, h, []*router.Call{c})
 	}
 	return callEntries(c)
 }

@@ -35,6 +35,11 @@ func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.D
 			return space.Definition{}, err
 		}
 	}
+	if len(def.Constraints) > 0 {
+		if err := h.NeedLevel(ctx, space.LevelConstraints, "a constraint"); err != nil {
+			return space.Definition{}, err
+		}
+	}
 	reply, err := h.Router.Control(ctx, &control.CreateSpace{Definition: def})
 	if err != nil {
 		return space.Definition{}, AsRefusal(err)
@@ -110,6 +115,9 @@ func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSp
 		if err := h.checkMemoryLimit(name, *c.MemoryLimit); err != nil {
 			return space.Definition{}, err
 		}
+	}
+	if len(c.AddConstraints)+len(c.DropConstraints) > 0 {
+		return h.alterConstraints(ctx, name, c)
 	}
 	if _, err := h.Router.Control(ctx, c); err != nil {
 		return space.Definition{}, AsRefusal(err)

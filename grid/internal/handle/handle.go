@@ -45,6 +45,7 @@ type Router interface {
 	Invoke(ctx context.Context, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
 	InvokeOnce(ctx context.Context, id, unit, handler string, p space.PartitionID, key, body []byte) (space.Reply, error)
 
+	Read(context.Context, rpc.Level, []*router.Lookup)
 	Match(context.Context, rpc.Level, rpc.Match) (rpc.Matched, error)
 	Browse(context.Context, rpc.Level, rpc.Browse) (rpc.Browsed, error)
 	Aggregate(context.Context, rpc.Level, rpc.Aggregate) (*aggregate.Partial, error)

@@ -91,6 +91,16 @@ func (e *HandlerError) Is(target error) bool {
 	return ok && e.Code != "" && t.Code == e.Code
 }
 
+// Unwrap returns the violation of a constraint with which the handler has failed, or nil.
+func (e *HandlerError) Unwrap() error {
+	_, detail, _ := strings.Cut(e.Message, space.ErrInvalid.Error()+": ")
+	err := &space.Error{Code: space.CodeInvalid, Detail: detail}
+	if _, violation := errors.AsType[*space.ConstraintError](err); !violation {
+		return nil
+	}
+	return err
+}
+
 // Error returns the handler's message.
 func (e *HandlerError) Error() string { return e.Message }
 

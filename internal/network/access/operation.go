@@ -116,6 +116,9 @@ func (c *Checker) Key(level Right, id space.ID, key []byte) error {
 	if level <= c.whole {
 		return nil
 	}
+	if c.name == space.ReservationSpace {
+		return c.reservation(level, key)
+	}
 	return c.who.Check(Need{Right: level, Name: c.name, Key: key})
 }
 

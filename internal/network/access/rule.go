@@ -216,7 +216,7 @@ func (r *Rule) allows(n *Need) bool {
 		return r.Right.IsLevel() && r.Right >= n.Right && r.Names(n.Name) &&
 			(n.Some || len(n.Key) >= len(r.Prefix) && string(n.Key[:len(r.Prefix)]) == r.Prefix)
 	case n.Right == Call:
-		return r.Right == Call && n.Name != PortUnit && (n.Some || r.Names(n.Name))
+		return r.Right == Call && n.Name != PortUnit && n.Name != WriteUnit && (n.Some || r.Names(n.Name))
 	case n.Right == Run, n.Right == Subscribe, n.Right == Publish:
 		// Grant includes it, so that admin does without a rule that older members cannot read.
 		return r.Right == Grant || r.Right == n.Right && (n.Some || r.Names(n.Name))
@@ -256,5 +256,5 @@ func (rules Rules) named(space string) (level Right) {
 // Know reports whether a user with these rules may know of a space and its definition.
 func (rules Rules) Know(space string) bool {
 	return rules.Allow(Need{Right: Read, Name: space, Some: true}) || rules.Allow(Need{Right: Monitor}) ||
-		space == AnswerSpace && rules.Allow(Need{Right: Call, Some: true})
+		space == AnswerSpace && rules.Allow(Need{Right: Call, Some: true}) || rules.usesReservations(space)
 }

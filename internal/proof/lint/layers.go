@@ -50,7 +50,7 @@ type restriction struct {
 // clientSide lists what the light client is built from. None of it may reach grid/cluster or grid/internal/replica,
 // which link raft and Pebble.
 var clientSide = []string{
-	"grid/space/...", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
+	"grid/space/...", "grid/internal/checked", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
 	"grid/internal/keyset", "grid/internal/router", "grid/internal/rpc", "grid/internal/typed", "internal/...",
 }
 
@@ -68,11 +68,13 @@ var restrictions = []restriction{
 	{pkg: "internal/encoding/msgp/...", stdOnly: true},
 	{pkg: "internal/sys/prefetch", stdOnly: true},
 	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec"}, stdOnly: true},
+	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/..."}, stdOnly: true},
 	{pkg: "grid/internal/pending", only: []string{"grid/space"}, stdOnly: true},
 
 	// The light client.
 	{pkg: "grid/internal/typed", only: []string{"grid/space/...", "internal/entry/...", "internal/encoding/..."}},
 	{pkg: "grid/internal/rpc", only: clientSide},
+	{pkg: "grid/internal/checked", only: clientSide},
 	{pkg: "grid/internal/router", only: clientSide},
 	{pkg: "grid/internal/handle", only: clientSide},
 	{pkg: "grid/cluster/bridge", only: clientSide},

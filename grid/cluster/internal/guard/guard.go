@@ -66,6 +66,11 @@ func (c caller) ops(ops []space.Op) error {
 	return check.Ops(ops)
 }
 
+func (c caller) mayCall(unit string, request []byte) error {
+	check := c.checker()
+	return check.Call(unit, request)
+}
+
 // requestID returns the id under which the answer to a call is kept. Each user has ids of its
 // own, so that nobody gets another's answer by guessing. Workers share those of the members, except
 // for ids that have the form of a user's.
@@ -110,7 +115,7 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 				return err
 			}
 		}
-		return cmp.Or(c.Check(access.Need{Right: right, Name: cmd.Definition.Name}), deadLetters(&cmd.Definition.DeadLetter))
+		return cmp.Or(c.Check(access.Need{Right: right, Name: cmd.Definition.Name}), deadLetters(&cmd.Definition.DeadLetter), c.ownsParents(cmd.Definition.Constraints))
 	case *control.AddReader:
 		if err := c.ownsAll(cmd.Spaces); err != nil {
 			return err
@@ -120,7 +125,7 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 			return err
 		}
 	case *control.AlterSpace:
-		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter))
+		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter), c.ownsParents(cmd.AddConstraints))
 	case *control.DropSpace:
 		err := c.whole(ctx, right, cmd.Space)
 		if errors.Is(err, space.ErrNoSpace) && c.g.dropped(cmd.Space) {
@@ -135,6 +140,19 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 func (c caller) ownsAll(spaces []space.Definition) error {
 	for i := range spaces {
 		if err := c.Check(access.Need{Right: access.Own, Name: spaces[i].Name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ownsParents checks that the caller owns the spaces to which foreign keys refer, since those restrict their deletes.
+func (c caller) ownsParents(constraints []space.Constraint) error {
+	for i := range constraints {
+		if constraints[i].Kind != space.ForeignKey {
+			continue
+		}
+		if err := c.Check(access.Need{Right: access.Own, Name: constraints[i].Parent}); err != nil {
 			return err
 		}
 	}

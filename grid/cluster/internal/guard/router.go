@@ -215,7 +215,7 @@ func (g *Guard) InvokeOnce(ctx context.Context, id, unit, handler string, p spac
 	if !isUser {
 		return g.router.InvokeOnce(ctx, id, unit, handler, p, key, body)
 	}
-	refused, _ := c.while(ctx, func() error { return c.Check(access.Need{Right: access.Call, Name: unit}) }, func(ctx context.Context) {
+	refused, _ := c.while(ctx, func() error { return c.mayCall(unit, body) }, func(ctx context.Context) {
 		reply, err = g.router.InvokeOnce(access.With(ctx, nil), c.requestID(unit, id), unit, handler, p, key, body)
 	})
 	return reply, cmp.Or(refused, err)

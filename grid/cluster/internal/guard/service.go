@@ -152,7 +152,7 @@ func (s *service) Explain(ctx context.Context, g control.GroupID, q rpc.Match) (
 }
 
 func (s *service) Invoke(ctx context.Context, g control.GroupID, call rpc.Invocation) ([]byte, error) {
-	if err := s.Check(access.Need{Right: access.Call, Name: call.Unit}); err != nil {
+	if err := s.mayCall(call.Unit, call.Body); err != nil {
 		return nil, err
 	}
 	call.ID = s.requestID(call.Unit, call.ID)
@@ -162,7 +162,7 @@ func (s *service) Invoke(ctx context.Context, g control.GroupID, call rpc.Invoca
 // Usher leaves a refusal to Invoke, which says why and writes it down.
 func (s *service) Usher(ctx context.Context, g control.GroupID, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
 	inner, takes := s.inner.(rpc.Usher)
-	if !takes || s.May(access.Need{Right: access.Call, Name: call.Unit}) != nil {
+	if !takes || call.Unit == access.WriteUnit || s.May(access.Need{Right: access.Call, Name: call.Unit}) != nil {
 		return false
 	}
 	call.ID = s.requestID(call.Unit, call.ID)

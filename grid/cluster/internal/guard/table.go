@@ -52,6 +52,6 @@ var controlRights = map[string]access.Right{
 	"DecideMove": membersOnly, "AbortMove": membersOnly, "FinishMove": membersOnly, "SetAbsence": membersOnly,
 	"GiveUpMember": membersOnly, "AddGroup": membersOnly, "RetireGroup": membersOnly, "SetUneven": membersOnly,
 	"PlanGroups": membersOnly, "SetDiverged": membersOnly, "ClaimHost": membersOnly, "ReleaseHost": membersOnly,
-	"SetBackups": membersOnly, "SetSlowDisk": membersOnly, "SetLimits": membersOnly,
+	"SetBackups": membersOnly, "SetSlowDisk": membersOnly, "SetLimits": membersOnly, "VerifyConstraint": membersOnly,
 	"SetDatabaseMemory": membersOnly, // the Redis port checks the rights on all databases
 }

@@ -1,0 +1,17 @@
+// Package constraint checks the constraints that span entries, inside a transaction that the caller commits. It does no
+// I/O of its own. The transaction validates all that a check has read, so the checks are serializable with it.
+//
+// # Unique values
+//
+// A search for a value would visit every partition. Instead each value has a reservation: an entry of
+// space.ReservationSpace whose key is a hash of the value, and which names the entry that holds it. A write that sets a
+// unique value reads and writes its reservation, so two such writes conflict.
+//
+// A reservation counts only while its holder still has the value. So deletes, takes and expiry need not touch it, and
+// package verifier removes the stale ones later. Until that package has reserved the values of the entries that are older
+// than a constraint, a write also searches the space.
+//
+// # Foreign keys
+//
+// The write of a child reads its parent. The removal of a parent searches its children, in all partitions.
+package constraint

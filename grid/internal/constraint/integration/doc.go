@@ -1,0 +1,2 @@
+// Package integration tests constraints on whole grids.
+package integration

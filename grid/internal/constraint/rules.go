@@ -1,0 +1,152 @@
+package constraint
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// hashBytes is the length of a value's hash in the key of its reservation. Two values with one hash would count as equal.
+const hashBytes = 18
+
+// conditions are the parsed conditions of a space's constraints, with what they were made from.
+type conditions struct {
+	of      space.Definition // only its fields and constraints
+	checks  space.EntryChecks
+	partial map[string]*predicate.Predicate // by the name of a unique constraint
+}
+
+// parsed caches conditions by the name of their space, because every write needs them.
+var parsed sync.Map
+
+func conditionsOf(def *space.Definition) *conditions {
+	if found, ok := parsed.Load(def.Name); ok && found.(*conditions).fit(def) {
+		return found.(*conditions)
+	}
+	c := &conditions{of: def.Clone(), checks: def.EntryChecks(), partial: map[string]*predicate.Predicate{}}
+	for i := range def.Constraints {
+		if u := &def.Constraints[i]; u.Kind == space.Unique && u.Condition != "" {
+			c.partial[u.Name], _ = def.ParseCondition(u.Condition) // the definition is valid
+		}
+	}
+	parsed.Store(def.Name, c)
+	return c
+}
+
+func (c *conditions) fit(def *space.Definition) bool {
+	return slices.EqualFunc(c.of.Constraints, def.Constraints, func(a, b space.Constraint) bool {
+		return a.Name == b.Name && a.Kind == b.Kind && a.Condition == b.Condition && a.Length == b.Length && slices.Equal(a.Fields, b.Fields)
+	}) && slices.EqualFunc(c.of.Fields, def.Fields, func(a, b space.Field) bool { return a.Path == b.Path && a.Type == b.Type })
+}
+
+// CheckEntry returns the error for the first constraint about one entry that the given fields break, or nil.
+func CheckEntry(def *space.Definition, key, fields []byte) error {
+	if len(def.Constraints) == 0 {
+		return nil
+	}
+	if err := conditionsOf(def).checks.Violation(def.Name, key, fields); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Reservation returns the key of the reservation that an entry needs for a unique constraint. It is nil if the entry
+// needs none: fields is nil, does not match the condition, or has a null.
+func Reservation(def *space.Definition, u *space.Constraint, fields []byte) []byte {
+	if fields == nil || u.Condition != "" && !conditionsOf(def).partial[u.Name].Match(fields) {
+		return nil
+	}
+	values, complete := valuesOf(fields, u.Fields)
+	if !complete && !u.NullsEqual {
+		return nil
+	}
+	return reservationOf(def, u, values)
+}
+
+// reservationOf returns the key for values in the order of u.Fields. It begins with the space's ID and a colon, which tells
+// whose rights apply to it.
+func reservationOf(def *space.Definition, u *space.Constraint, values [][]byte) []byte {
+	text := binary.AppendUvarint(make([]byte, 0, 128), uint64(len(u.Name)))
+	text = append(text, u.Name...)
+	for i, v := range values {
+		text = append(text, normalized(def, u.Fields[i], v)...)
+	}
+	sum := sha256.Sum256(text)
+	key := append(strconv.AppendUint(make([]byte, 0, 40), uint64(def.ID), 10), ':')
+	return base64.RawURLEncoding.AppendEncode(key, sum[:hashBytes])
+}
+
+// valuesOf returns the named top-level fields, with null for an absent one, and whether none is null.
+func valuesOf(fields []byte, names []string) (values [][]byte, complete bool) {
+	values, complete = make([][]byte, len(names)), true
+	for i, name := range names {
+		v, ok := msgp.Field(fields, name)
+		if !ok || msgp.KindOf(v) == msgp.Nil {
+			v, complete = msgp.AppendNil(nil), false
+		}
+		values[i] = v
+	}
+	return values, complete
+}
+
+// normalized returns one encoding for all values that are equal in a field: 1 and 1.0, or the decimals 1.5 and 1.50.
+func normalized(def *space.Definition, name string, v []byte) []byte {
+	path := pathOf(name)
+	if slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Type == predicate.Decimal && f.Path == path }) {
+		return decimal.Key(nil, v)
+	}
+	if msgp.KindOf(v) == msgp.Float {
+		if f, _, err := msgp.ReadFloat(v); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<63 {
+			return msgp.AppendInt(nil, int64(f))
+		}
+	}
+	return v
+}
+
+// pathOf writes the name of a field as a path.
+func pathOf(name string) string {
+	if !strings.ContainsAny(name, `."`) {
+		return name
+	}
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+}
+
+// having returns the condition that the named fields have the given values, and that an entry falls under the unique
+// constraint u, unless that is nil.
+func having(def *space.Definition, u *space.Constraint, names []string, values [][]byte) ([]byte, error) {
+	tests := make([]*predicate.Predicate, len(names))
+	for i, name := range names {
+		value, err := msgp.Decode(values[i])
+		switch {
+		case err != nil:
+		case value == nil:
+			tests[i], err = predicate.IsNull(pathOf(name))
+		default:
+			tests[i], err = predicate.Eq(pathOf(name), value)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if u != nil && u.Condition != "" {
+		tests = append(tests, conditionsOf(def).partial[u.Name])
+	}
+	all, err := predicate.And(tests...)
+	if err == nil {
+		all, err = def.BindCondition(all)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return all.Append(nil), nil
+}

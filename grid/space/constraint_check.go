@@ -1,0 +1,213 @@
+package space
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+)
+
+// A partition checks the constraints that are about one entry. Those that span entries need other partitions, so a
+// transaction checks them, and marks its writes: Op.Target is the ConstraintNumber of the definition that it has used.
+// The partition refuses an operation that needs such a check and has no mark, and fails one with an outdated mark as a
+// conflict. So no route and no older client can get past a constraint.
+
+const (
+	uncheckedDetail = "has constraints that this operation cannot check"
+	uncheckedHint   = "nothing was written; use a client of version 0.7 or later, and write or delete by key, or in a transaction"
+)
+
+// EntryChecks are the constraints of a space that are about one entry, ready for use.
+//
+// Deprecated: It is internal to the grid.
+type EntryChecks []entryCheck
+
+type entryCheck struct {
+	Constraint
+	broken *predicate.Predicate // of a Check
+}
+
+// EntryChecks parses the conditions of a valid definition, so keep the result.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) EntryChecks() (checks EntryChecks) {
+	for _, c := range d.Constraints {
+		if c.SpansEntries() {
+			continue
+		}
+		check := entryCheck{Constraint: c}
+		if c.Kind == Check {
+			holds, _ := d.ParseCondition(c.Condition) // Validate has parsed it
+			check.broken, _ = predicate.Not(holds)
+		}
+		checks = append(checks, check)
+	}
+	return checks
+}
+
+// ParseCondition returns the condition of a constraint, bound to the declared fields.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) ParseCondition(text string) (*predicate.Predicate, error) {
+	p, err := predicate.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return d.BindCondition(p)
+}
+
+// Violation returns the error for the first constraint that the fields of an entry break, or nil. It does not
+// quote them, because the writer may have no right to read them.
+func (checks EntryChecks) Violation(spaceName string, key, fields []byte) *Error {
+	for i := range checks {
+		if problem := checks[i].problem(fields); problem != "" {
+			return (&ConstraintError{Space: spaceName, Name: checks[i].Name, Kind: checks[i].Kind}).Because("entry %.128q %s", key, problem)
+		}
+	}
+	return nil
+}
+
+func (c *entryCheck) problem(fields []byte) string {
+	if c.Kind == Check {
+		if c.broken.Match(fields) {
+			return "does not meet the condition " + c.Condition
+		}
+		return ""
+	}
+	v, present := msgp.Field(fields, c.Fields[0])
+	if c.Kind == NotNull && (!present || msgp.KindOf(v) == msgp.Nil) {
+		return "has no value in field " + c.Fields[0]
+	}
+	if text := spelling(v); c.Kind == MaxLength && len(text) > c.Length && utf8.RuneCount(text) > c.Length {
+		return fmt.Sprintf("has %d characters in field %s, which holds at most %d", utf8.RuneCount(text), c.Fields[0], c.Length)
+	}
+	return ""
+}
+
+// ConstraintNumber returns the highest Number of the constraints, and 1 if there are none.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) ConstraintNumber() uint64 {
+	number := uint64(1)
+	for i := range d.Constraints {
+		number = max(number, d.Constraints[i].Number)
+	}
+	return number
+}
+
+// NeedsTransaction reports whether an operation might break a constraint that spans entries.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) NeedsTransaction(o *Op) bool {
+	for i := range d.Constraints {
+		if c := &d.Constraints[i]; c.SpansEntries() && !d.Source.ReadOnly && c.concerns(o) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *Constraint) concerns(o *Op) bool {
+	switch o.Code {
+	case OpTake, OpTakeMatch, OpClear, OpAck:
+		return c.Kind == Referenced
+	case OpRenew:
+		return c.Kind == Referenced && o.Lease > 0
+	case OpWrite:
+		return c.Kind != Referenced || o.Lease > 0
+	case OpChange, OpChangeMatch, OpNack:
+		creates := o.Code == OpChange && o.Flags&FlagCreate != 0
+		return creates && (c.Kind != Referenced || o.Lease > 0) || slices.ContainsFunc(o.Mutations, c.mentions)
+	default:
+		return false
+	}
+}
+
+// mentions reports whether a mutation may change a field of the constraint. It searches the text of the condition,
+// which can only find too much.
+func (c *Constraint) mentions(m Mutation) bool {
+	return slices.Contains(c.Fields, m.Field) || c.Condition != "" && strings.Contains(c.Condition, strings.ReplaceAll(m.Field, `"`, `""`))
+}
+
+// Unchecked reports whether a partition has refused the operation because it needs a transaction.
+//
+// Deprecated: It is internal to the grid.
+func (r *Result) Unchecked() bool {
+	return r.explained() && strings.HasSuffix(string(r.Entries[0].Value), uncheckedDetail)
+}
+
+// checkMark refuses an operation that needs a transaction's check and has not had it.
+func (p *Partition) checkMark(sp *entries, o *Op) Code {
+	marked := o.Target != 0 && o.Wait == 0 && (o.Code == OpWrite || o.Code == OpTake || o.Code == OpAck)
+	switch {
+	case !sp.def.NeedsTransaction(o):
+		return OK
+	case !marked:
+		return p.explain(explainedError(CodeInvalid, fmt.Sprintf("space %q %s", sp.def.Name, uncheckedDetail)))
+	case o.Target < sp.def.ConstraintNumber():
+		return CodeConflict
+	}
+	return OK
+}
+
+// ProbeConstraints returns a read that fails with CodeLocked until a partition enforces the constraints of d for every
+// write that it has yet to install.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) ProbeConstraints() Op {
+	return Op{Code: OpReadJobs, Space: d.ID, Mode: ModeUpdate, Match: Seq(d.ConstraintNumber())}
+}
+
+func (o *Op) probesConstraints() bool { return o.Code == OpReadJobs && o.Mode == ModeUpdate }
+
+// prepareProbe answers ProbeConstraints. A prepared write may have been checked against an earlier definition.
+func (p *Partition) prepareProbe(sp *entries, o *Op) Code {
+	if sp.def.ConstraintNumber() < uint64(o.Match) {
+		return CodeLocked
+	}
+	for k, l := range p.txns.locks {
+		if k.space == sp.def.ID && l.writer {
+			return CodeLocked
+		}
+	}
+	return OK
+}
+
+// checkHidden is the part of an OpCheckMatch with a mark that looks at claimed and delayed entries, which searches skip.
+func (p *Partition) checkHidden(sp *entries, f *filter) Code {
+	hidden := int(sp.hidden.count.Load())
+	if hidden == 0 {
+		return OK
+	}
+	if p.prep.checked += hidden; p.prep.checked > maxCheckedTogether {
+		return CodeTooLarge
+	}
+	found := false
+	for _, state := range []JobState{JobRunning, JobDelayed} {
+		p.Jobs(sp.def.ID, state, 0, func(e Entry) bool {
+			if x := p.prep.find(sp, e.Key); x == nil || x.hidden {
+				found = found || f.matches(e.Kind, e.Value)
+			}
+			return !found
+		})
+	}
+	if found {
+		return CodeClaimed
+	}
+	return OK
+}
+
+// CountMutations returns the Result.Count of an OpChange of fields that succeeds.
+//
+// Deprecated: It is internal to the grid.
+func CountMutations(fields []byte, ms []Mutation) int {
+	if fields == nil {
+		fields = emptyValue(KindFields)
+	}
+	var scratch prepared
+	_, count, _ := scratch.mutate(NewestLevel, KindFields, fields, ms)
+	return count
+}
