@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -151,5 +152,63 @@ func TestAnOrderedQuerySeesOwnWrites(t *testing.T) {
 		wantError(t, g.Transact(t.Context(), func(tx *grid.Tx) error {
 			return errorOf(seats.In(tx).QueryWith(nil, grid.QueryOptions{OrderBy: "rank"}))
 		}), grid.ErrTooLarge)
+	})
+}
+
+// A query leaves out the seat that an earlier call of its batch has taken. If that call then does not commit, the query
+// has missed the best seat, and runs again.
+func TestAnOrderedQueryChecksWhatItsBatchHasTaken(t *testing.T) {
+	const rounds, counters = 4, 8
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		g := c.Dial()
+		seats, marks := openHall(t, g, rounds+2), must(grid.OpenSpace[rankedSeat](t.Context(), g, "marks"))
+		must(marks.Write(t.Context(), rankedSeat{ID: 0}))
+		// Every call reads mark 0, at which the counters make a queue. A call that withdraws outdates its own first run.
+		call := func(tx *grid.Tx, customer string, round int) ([]int, error) {
+			if _, err := marks.In(tx).Read(0); err != nil || customer == "counter" {
+				_, failure := marks.In(tx).Change(0, grid.Add("rank", 1))
+				return nil, errors.Join(err, failure)
+			}
+			if customer == "withdraws" {
+				if _, err := marks.In(tx).Read(round); !errors.Is(err, grid.ErrNotFound) {
+					return nil, err
+				}
+				must(marks.Write(t.Context(), rankedSeat{ID: round}))
+			}
+			best, err := seats.In(tx).QueryWith(freeSeats, grid.QueryOptions{OrderBy: "rank", Limit: 1})
+			if err != nil {
+				return nil, err
+			}
+			best[0].Buyer = customer
+			return ranksOf(best), seats.In(tx).Write(best[0])
+		}
+		var round atomic.Int64
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("hall")
+			takeBest.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) ([]int, error) {
+				return call(tx, r.Customer, int(round.Load()))
+			})
+			return u
+		})
+		for member := range 3 {
+			c.Slow(member, time.Millisecond)
+		}
+		for round.Add(1) <= rounds {
+			var wg sync.WaitGroup
+			for range counters {
+				wg.Go(func() {
+					for range 10 {
+						must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "counter"}))
+					}
+				})
+			}
+			time.Sleep(20 * time.Millisecond)
+			wg.Go(func() { must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "withdraws"})) })
+			time.Sleep(100 * time.Microsecond)
+			if got := must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "buys"})); got[0] != 10*int(round.Load()) {
+				t.Errorf("round %d: the buyer has got rank %d", round.Load(), got[0])
+			}
+			wg.Wait()
+		}
 	})
 }

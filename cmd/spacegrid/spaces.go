@@ -83,6 +83,7 @@ func (a *app) spaceCommand() *cobra.Command {
 // termFlags are what may be said of a space when it is created and later.
 type termFlags struct {
 	indexes, ordered, fields []string
+	constraints              []string
 	claimLease               time.Duration
 	maxAttempts              int
 	deadLetter               string
@@ -96,6 +97,7 @@ func (f *termFlags) register(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
 	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons, ranges and query --order")
 	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type, such as seats:int or 'price:decimal(12,2)' (repeatable)")
+	c.Flags().StringArrayVar(&f.constraints, "constraint", nil, constraintUsage)
 	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
 	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
 	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after --max-attempts")
@@ -168,6 +170,9 @@ func (a *app) spaceCreateCommand() *cobra.Command {
 			if def.Indexes, def.Fields, err = terms.parse(); err != nil {
 				return err
 			}
+			if def.Constraints, err = terms.parseConstraints(def.Name); err != nil {
+				return err
+			}
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				if terms.deadLetter != "" {
 					if def.DeadLetter, err = g.DeadLetterSpace(ctx, terms.deadLetter, def.Shape); err != nil {
@@ -205,7 +210,7 @@ const evictUsage = "at the memory limit: archive (move entries without a lease t
 const largeHashesUsage = "keep a Redis hash of over 512 fields or 64KiB as a map: cheap to write, but hidden from queries"
 
 // alterable are the flags that say what to alter.
-var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "evict", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes"}
+var alterable = []string{"index", "ordered", "field", "claim-lease", "max-attempts", "dead-letter", "memory-limit", "evict", "max-size", "offline-for", "drop-index", "drop-field", "lease", "large-hashes", "constraint", "drop-constraint"}
 
 func (a *app) spaceAlterCommand() *cobra.Command {
 	var terms termFlags
@@ -214,13 +219,15 @@ func (a *app) spaceAlterCommand() *cobra.Command {
 	var largeHashes, rewrite, round bool
 	c := &cobra.Command{
 		Use:   "alter NAME",
-		Short: "Change the indexes, declared fields, limits and claim settings of a space",
+		Short: "Change the indexes, declared fields, constraints, limits and claim settings of a space",
 		Long: `Change the indexes, declared fields, limits and claim settings of a space. The changes
 are applied atomically. A new index is used once it covers every entry; describe shows
 its progress. Entries that do not fit a declared field are counted, not converted;
---rewrite converts the values of a decimal field while the space is in use. The name and
-the mode of a space cannot be changed.`,
+--rewrite converts the values of a decimal field while the space is in use. A new
+constraint is refused if a stored entry breaks it. The name and the
+mode of a space cannot be changed.`,
 		Example: `  spacegrid space alter seats --ordered price --drop-index section
+  spacegrid space alter customers --constraint 'unique (email)'
   spacegrid space alter jobs --claim-lease 5m --max-attempts 3 --dead-letter failed
   spacegrid space alter orders --field 'total:decimal(12,2)' --rewrite`,
 		Args: cobra.ExactArgs(1),
@@ -230,6 +237,9 @@ the mode of a space cannot be changed.`,
 			}
 			var err error
 			if change.AddIndexes, change.AddFields, err = terms.parse(); err != nil {
+				return err
+			}
+			if change.AddConstraints, err = terms.parseConstraints(args[0]); err != nil {
 				return err
 			}
 			if err := terms.mode.alter(c, &change); err != nil {
@@ -278,6 +288,7 @@ the mode of a space cannot be changed.`,
 	c.Flags().BoolVar(&rewrite, "rewrite", false, "convert the stored values of the decimal fields that --field declares; nothing is altered unless all fit")
 	c.Flags().BoolVar(&round, "round", false, "with --rewrite, round values that have more places than the field's scale, half away from zero")
 	c.Flags().StringArrayVar(&change.DropIndexes, "drop-index", nil, "drop the index with this name (repeatable)")
+	c.Flags().StringArrayVar(&change.DropConstraints, "drop-constraint", nil, "drop the constraint with this name (repeatable)")
 	c.Flags().StringArrayVar(&change.DropFields, "drop-field", nil, "remove the declaration of a field (repeatable)")
 	return c
 }
@@ -296,7 +307,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 		}
 	}
 	line("shape", v.Shape)
-	line("key", v.Key)
+	line("key", strings.Join(d.KeyNames(), ", "))
 	line("lease", v.Lease)
 	line("group", v.Group)
 	line("routing", v.Routing)
@@ -325,6 +336,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	for _, f := range v.Fields {
 		t.Add("field "+f.Path, f.TypeName())
 	}
+	describeConstraints(t, d)
 	v.Views = a.describeMode(ctx, t, d)
 	return a.Show(v, t)
 }

@@ -24,6 +24,9 @@ type Definition struct {
 	ScanLimit int     `json:"scan_limit,omitempty"` // 0 is the default, negative is none
 	Group     string  `json:"group,omitempty"`      // the field by which entries are handed out in order
 	Routing   string  `json:"routing,omitempty"`    // the field whose text is the {tag} of every key
+	// KeyFields replaces Key for a key of several fields.
+	KeyFields   []string     `json:"key_fields,omitempty"`
+	Constraints []Constraint `json:"constraints,omitempty"`
 	// Together keeps all keys in one partition.
 	Together bool `json:"together,omitempty"`
 	// LargeHashes lets the Redis port keep a large hash as a map.
@@ -98,6 +101,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		Name: d.Name, Shape: d.Shape.String(), Key: d.Key, ScanLimit: d.ScanLimit, Group: d.Group, Routing: d.Routing,
 		Lease: leaseText(d.Lease), ClaimLease: leaseText(d.ClaimLease), MaxAttempts: d.MaxAttempts, Consistency: consistencyOf(d.Mode),
 		MemoryLimit: d.MemoryLimit, MaxSize: d.SizeLimit(), Together: d.Together, LargeHashes: d.LargeHashes,
+		KeyFields: d.KeyFields, Constraints: ConstraintsOf(d),
 	}
 	if d.Evict != space.EvictToArchive {
 		out.Evict, out.SharedLimit = d.Evict.String(), d.SharedLimit
@@ -169,7 +173,10 @@ func (d *Definition) Parse(ctx context.Context, g *grid.Grid) (space.Definition,
 	if out.ClaimLease, err = parseLease(d.ClaimLease); err != nil {
 		return out, err
 	}
-	out.Indexes = indexes(d.Indexes)
+	out.Indexes, out.KeyFields = indexes(d.Indexes), d.KeyFields
+	if out.Constraints, err = ParseConstraints(d.Name, d.Constraints); err != nil {
+		return out, err
+	}
 	if out.Fields, err = fields(d.Fields); err != nil {
 		return out, err
 	}
@@ -286,11 +293,15 @@ type Alteration struct {
 	Lease       *string  `json:"lease"`        // empty: none
 	LargeHashes *bool    `json:"large_hashes"`
 	Evict       *string  `json:"evict"`
+	// AddConstraints need the name of their space: see ParseConstraints. Parse leaves them out.
+	AddConstraints  []Constraint `json:"add_constraints"`
+	DropConstraints []string     `json:"drop_constraints"`
 }
 
 // Parse returns the alteration.
 func (a *Alteration) Parse() (grid.Alteration, error) {
 	out := grid.Alteration{AddIndexes: indexes(a.AddIndexes), DropIndexes: a.DropIndexes, DropFields: a.DropFields, MaxAttempts: a.MaxAttempts, DeadLetter: a.DeadLetter, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, LargeHashes: a.LargeHashes}
+	out.DropConstraints = a.DropConstraints
 	var err error
 	if out.AddFields, err = fields(a.AddFields); err != nil {
 		return out, err

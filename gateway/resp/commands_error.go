@@ -96,6 +96,9 @@ func (cs *connState) failOfDecimals(err error, decimals bool) {
 }
 
 func refusalText(e *space.Error) string {
+	if broken, ok := errors.AsType[*space.ConstraintError](e); ok {
+		return "CONSTRAINT " + broken.Name + " " + e.Detail + ". Nothing was changed."
+	}
 	switch e.Code {
 	case space.CodeWrongKind:
 		return textWrongType

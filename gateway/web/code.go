@@ -48,6 +48,7 @@ var (
 	codeCluster       = Code{"E2018", "CLUSTER_CONFLICT", http.StatusConflict, false, "The cluster does not make this change as things are.", "GET /v1/scale shows how it stands."}
 	codeLoading       = Code{"E2030", "LOADING", http.StatusServiceUnavailable, true, "A reader is still loading the space. The request had no effect.", "Repeat it after a pause."}
 	codeReadOnly      = Code{"E2031", "READ_ONLY", http.StatusConflict, false, "A reader fills the space from a table that the database owns.", "Write to the database instead."}
+	codeConstraint    = Code{"E2032", "CONSTRAINT", http.StatusConflict, false, "The write would break a constraint. Nothing was written.", "The member constraint names it."}
 	codeKeyReused     = Code{"E2070", "ID_REUSED", http.StatusUnprocessableEntity, false, "A different request had this Idempotency-Key. This one had no effect.", "Give each request its own key."}
 	codeApplied       = Code{"E2071", "ALREADY_APPLIED", http.StatusConflict, false, "The first request with this Idempotency-Key has taken effect, but its response is not available.", "Do not send it under another key. Read the entries if you need them."}
 	codeSubsLimit     = Code{"E3001", "TOO_MANY_SUBSCRIPTIONS", http.StatusTooManyRequests, false, "The connection has as many subscriptions as it may.", "End one, or open another connection."}
@@ -71,7 +72,7 @@ func Codes() []Code {
 		codeInvalid, codeTooLarge, codeNoRoute, codeMethod, codeForeignHost, codeForeignPage, codeMediaType, codeUpgrade, codeTooMany, codeLogin, codeDenied,
 		codeNotFound, codeExists, codeConflict, codeNoSpace, codeWrongKind, codeScanRefused, codeRange, codeOtherSpace,
 		codeUnmet, codeFenced, codeClaimed, codeCancelled, codeLocked, codeTrimmed, codeFull, codeUnprepared, codeArchived, codeCluster,
-		codeLoading, codeReadOnly,
+		codeLoading, codeReadOnly, codeConstraint,
 		codeKeyReused, codeApplied,
 		codeLockHeld,
 		codeMissed,

@@ -36,6 +36,9 @@ type Problem struct {
 	Offset *int `json:"offset,omitempty"`
 	// Refusal is the code with which a handler has refused, if it has one.
 	Refusal string `json:"refusal,omitempty"`
+	// Constraint is the name of the constraint that the request would have broken, and ConstraintKind its kind.
+	Constraint     string `json:"constraint,omitempty"`
+	ConstraintKind string `json:"constraint_kind,omitempty"`
 }
 
 // Error returns code, message and hint in one line.
@@ -87,6 +90,7 @@ func problemOf(err error) *Problem {
 	var refused *space.Error
 	var handler *grid.HandlerError
 	var transient *dispatch.TransientError
+	var broken *grid.ConstraintError
 	var condition *form.ConditionError
 	var tooLong *http.MaxBytesError
 	switch {
@@ -112,6 +116,10 @@ func problemOf(err error) *Problem {
 		return problem(codeOtherSpace, detail(err))
 	case errors.Is(err, grid.ErrUnknownHandler):
 		return problem(codeNoHandler, detail(err))
+	case errors.As(err, &broken) && errors.As(err, &refused):
+		p = problem(codeConstraint, refused.Detail)
+		p.Constraint, p.ConstraintKind = broken.Name, broken.Kind.String()
+		return p
 	case errors.As(err, &handler):
 		p = problem(codeRefused, "")
 		p.Message, p.Refusal = cmp.Or(handler.Message, p.Message), handler.Code // the application's text is not clipped

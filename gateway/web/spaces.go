@@ -59,6 +59,9 @@ func (s *Server) alterSpace(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	alteration, err := a.Parse()
+	if err == nil {
+		alteration.AddConstraints, err = form.ParseConstraints(r.PathValue("space"), a.AddConstraints)
+	}
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (e *HandlerError) Is(target error) bool {
 // Unwrap returns the violation of a constraint with which the handler has failed, or nil.
 func (e *HandlerError) Unwrap() error {
 	_, detail, _ := strings.Cut(e.Message, space.ErrInvalid.Error()+": ")
-	err := &space.Error{Code: space.CodeInvalid, Detail: detail}
+	err := &space.Error{Code: space.CodeInvalid, Detail: strings.TrimSuffix(detail, " (nothing was written)")}
 	if _, violation := errors.AsType[*space.ConstraintError](err); !violation {
 		return nil
 	}

@@ -52,6 +52,7 @@ func parseSpace(e yamlfile.Entry) (_ *spaceSpec, err error) {
 		"index":        list(s.addIndex(false)),
 		"ordered":      list(s.addIndex(true)),
 		"field":        list(s.addField),
+		"constraint":   list(s.addConstraint),
 	})
 	return s, err
 }
@@ -169,6 +170,7 @@ func (p *planner) alterSpace(s *spaceSpec, have *space.Definition) error {
 	deadLetter := changed(d, "dead-letter", p.Grid.SpaceName(have.DeadLetter), s.deadLetter)
 	p.alterIndexes(d, &c, have, want)
 	p.alterFields(d, &c, have, want)
+	p.alterConstraints(d, &c, have, want)
 	if d.err != nil || len(d.details) == 0 {
 		return d.err
 	}

@@ -68,7 +68,7 @@ func ExitCode(err error) int {
 		return ExitNotFound
 	case errors.Is(err, grid.ErrConflict), errors.Is(err, grid.ErrExists), errors.Is(err, cluster.ErrSpaceConflict), errors.Is(err, grid.ErrSinkConflict),
 		errors.Is(err, grid.ErrUnmet), errors.Is(err, grid.ErrRange), errors.Is(err, grid.ErrFenced), errors.Is(err, grid.ErrClaimed),
-		errors.Is(err, grid.ErrReadOnly):
+		errors.Is(err, grid.ErrReadOnly), errors.Is(err, grid.ErrDuplicate), errors.Is(err, grid.ErrForeignKey), errors.Is(err, grid.ErrCheck):
 		return ExitConflict
 	case errors.Is(err, grid.ErrInvalid), errors.Is(err, grid.ErrTooLarge), errors.Is(err, grid.ErrWrongKind):
 		return ExitUsage

@@ -80,6 +80,8 @@ type loadedSpace struct {
 	stored  space.Definition
 	id      space.ID           // in the grid
 	mode    space.Distribution // in the grid
+	// foreignKeys are added once the entries are loaded.
+	foreignKeys []space.Constraint
 }
 
 // loader writes what an origin has into a grid.
@@ -120,7 +122,9 @@ func (a *app) load(ctx context.Context, from origin, o LoadOptions) error {
 		return err
 	}
 	l.progress = a.NewProgress(0, func() int64 { return 0 })
-	err = l.run(ctx)
+	if err = l.run(ctx); err == nil {
+		err = l.addForeignKeys(ctx)
+	}
 	l.progress.End(l.rows)
 	t := &cli.Table{Header: []string{"SPACE", "WRITTEN", "KEPT"}}
 	for _, s := range l.spaces {
@@ -148,6 +152,7 @@ func (l *loader) survey(ctx context.Context, names []string) (err error) {
 		}
 	}
 	delete(there, originsSpace)
+	delete(there, space.ReservationSpace)
 	all := slices.Sorted(maps.Keys(there))
 	for _, name := range names {
 		if there[name] == nil {
@@ -189,6 +194,7 @@ func (l *loader) define(ctx context.Context) error {
 	for _, s := range absent {
 		def := s.stored.Clone()
 		def.ID, def.DeadLetter, def.MaxAttempts = 0, 0, 0
+		s.postponeForeignKeys(&def)
 		def, err := l.g.CreateSpace(ctx, def)
 		if err != nil {
 			return err
