@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -163,50 +162,52 @@ func TestAnOrderedQueryChecksWhatItsBatchHasTaken(t *testing.T) {
 		g := c.Dial()
 		seats, marks := openHall(t, g, rounds+2), must(grid.OpenSpace[rankedSeat](t.Context(), g, "marks"))
 		must(marks.Write(t.Context(), rankedSeat{ID: 0}))
-		// Every call reads mark 0, at which the counters make a queue. A call that withdraws outdates its own first run.
-		call := func(tx *grid.Tx, customer string, round int) ([]int, error) {
-			if _, err := marks.In(tx).Read(0); err != nil || customer == "counter" {
-				_, failure := marks.In(tx).Change(0, grid.Add("rank", 1))
-				return nil, errors.Join(err, failure)
-			}
-			if customer == "withdraws" {
-				if _, err := marks.In(tx).Read(round); !errors.Is(err, grid.ErrNotFound) {
-					return nil, err
-				}
-				must(marks.Write(t.Context(), rankedSeat{ID: round}))
-			}
-			best, err := seats.In(tx).QueryWith(freeSeats, grid.QueryOptions{OrderBy: "rank", Limit: 1})
-			if err != nil {
-				return nil, err
-			}
-			best[0].Buyer = customer
-			return ranksOf(best), seats.In(tx).Write(best[0])
-		}
-		var round atomic.Int64
+		must(marks.Write(t.Context(), rankedSeat{ID: 1}))
+		must(marks.Claim(t.Context(), 1, grid.ClaimOptions{}))
+		// Every call reads mark 0, at which the counters make a queue. A write of the claimed mark 1 fails at the commit.
 		c.Deploy(func() *processingunit.Unit {
 			u := processingunit.New("hall")
 			takeBest.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) ([]int, error) {
-				return call(tx, r.Customer, int(round.Load()))
+				if _, err := marks.In(tx).Read(0); err != nil || r.Customer == "counts" {
+					_, failure := marks.In(tx).Change(0, grid.Add("rank", 1))
+					return nil, errors.Join(err, failure)
+				}
+				best, err := seats.In(tx).QueryWith(freeSeats, grid.QueryOptions{OrderBy: "rank", Limit: 1})
+				if err == nil && r.Customer == "fails" {
+					err = marks.In(tx).Write(rankedSeat{ID: 1})
+				}
+				if err != nil {
+					return nil, err
+				}
+				best[0].Buyer = r.Customer
+				return ranksOf(best), seats.In(tx).Write(best[0])
 			})
 			return u
 		})
+		call := func(customer string) ([]int, error) {
+			return takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: customer})
+		}
 		for member := range 3 {
 			c.Slow(member, time.Millisecond)
 		}
-		for round.Add(1) <= rounds {
+		for round := 1; round <= rounds; round++ {
 			var wg sync.WaitGroup
 			for range counters {
 				wg.Go(func() {
 					for range 10 {
-						must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "counter"}))
+						must(call("counts"))
 					}
 				})
 			}
 			time.Sleep(20 * time.Millisecond)
-			wg.Go(func() { must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "withdraws"})) })
+			wg.Go(func() {
+				if _, err := call("fails"); !errors.Is(err, grid.ErrClaimed) {
+					t.Errorf("round %d: the call that cannot commit: %v", round, err)
+				}
+			})
 			time.Sleep(100 * time.Microsecond)
-			if got := must(takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: "buys"})); got[0] != 10*int(round.Load()) {
-				t.Errorf("round %d: the buyer has got rank %d", round.Load(), got[0])
+			if got := must(call("buys")); got[0] != 10*round {
+				t.Errorf("round %d: the buyer has got rank %d", round, got[0])
 			}
 			wg.Wait()
 		}
