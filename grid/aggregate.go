@@ -187,6 +187,9 @@ func (g *Grid) newAggregateQuery(def *space.Definition, spec AggregateSpec, part
 	}
 	if current, ok := g.unguarded.State().SpaceByID(def.ID); ok {
 		q.Spec.Bind(current)
+		if err := q.Spec.Validate(); err != nil && current.HasSQLTypes() { // members do not learn these types
+			return nil, err
+		}
 	}
 	if err := q.bindHaving(); err != nil {
 		return nil, err
@@ -296,7 +299,7 @@ func (s *Space[T]) checkedColumns(parts []Aggregation) []Aggregation {
 			case aggregate.FuncCount, aggregate.FuncDistinct:
 				continue
 			}
-			if steps, err := predicate.SplitPath(c.Path); err == nil && q.err == nil && !declared.DecimalAt(s.current(), steps) {
+			if steps, err := predicate.SplitPath(c.Path); err == nil && q.err == nil && !declared.DecimalAt(s.current(), steps) && typed.SQLType(s.current(), steps) == "" {
 				_, q.err = s.codec.Plan.Compared(steps, op, gocodec.Argument{})
 			}
 		}

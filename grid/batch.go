@@ -172,7 +172,8 @@ func (b *Batch) Do(op space.Op) int {
 	if op.Code == space.OpStructure {
 		return b.doStructure(&op)
 	}
-	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" {
+	op.Key = b.g.storedKey(op.Space, op.Key)
+	if op.Kind == space.KindFields || len(op.Mutations) > 0 && op.Mutations[0].Field != "" || b.g.testsSQLTypes(&op) {
 		if err := b.g.validateOp(&op); err != nil {
 			return b.refuseUnfit(err)
 		}
@@ -247,6 +248,7 @@ func (b *Batch) Get(id space.ID, key []byte) int {
 	if len(key) > space.MaxKeyBytes {
 		return b.refuseUnfit(handle.LongKey(key))
 	}
+	key = b.g.storedKey(id, key)
 	if v := b.eventualView(id); v != nil {
 		return b.addLocal(v, &space.Op{Code: space.OpRead, Space: id, Key: key})
 	}

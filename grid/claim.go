@@ -168,7 +168,7 @@ func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a key", Hint: "give the key of the entry that was claimed"}
 	}
 	op.Space = def.ID
-	_, err = g.handle.AcquireIn(ctx, def.PartitionOf(key, g.Partitions()), op)
+	_, err = g.handle.AcquireIn(ctx, def.PartitionOf(def.StoredKey(key), g.Partitions()), op)
 	return err
 }
 

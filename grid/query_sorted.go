@@ -77,7 +77,8 @@ func (g *Grid) queryPage(ctx context.Context, def *space.Definition, f Filter, o
 }
 
 // QueryWarning returns a warning if a query compares or sorts a field that holds numbers as text and is not
-// declared as a decimal, and otherwise "". sorted are its OrderBy, or the fields that an aggregate ranks. It
+// declared as a decimal, or compares undeclared text with a time. Otherwise it returns "".
+// sorted are its OrderBy, or the fields that an aggregate ranks. It
 // judges by a few entries, which it reads at most once a minute. Queries log the same warning, once.
 func (g *Grid) QueryWarning(ctx context.Context, spaceName string, f Filter, sorted ...string) string {
 	def, err := g.Describe(ctx, spaceName)
@@ -85,7 +86,7 @@ func (g *Grid) QueryWarning(ctx context.Context, spaceName string, f Filter, sor
 		return ""
 	}
 	template, condition, _ := filterFor(&def, f) // the query reports an error
-	return g.handle.NumericTextWarning(ctx, def.ID, condition, append(declared.NumberPaths(template), sorted...)...)
+	return g.handle.NumericTextWarning(ctx, def.ID, template, condition, append(declared.NumberPaths(template), sorted...)...)
 }
 
 // viewRanker returns what ranks the entries of a view whose keys the user may read, or nil if v is nil.

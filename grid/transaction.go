@@ -322,6 +322,7 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	if def.Mode == space.Eventual {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
+	key = def.StoredKey(key)
 	p, err := tx.source.locate(def, key)
 	if err != nil {
 		return nil, err

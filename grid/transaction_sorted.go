@@ -90,7 +90,7 @@ func (tx *Tx) sortedResult(q *sortedTxQuery, asked *cluster.Match, m *cluster.Ma
 	if err := q.checkAnswer(asked, m); err != nil {
 		return nil, tx.failed(err)
 	}
-	ranking, err := space.NewRanking(space.Sort{By: asked.Sort.By, Descending: asked.Sort.Descending, Decimal: asked.Sort.Decimal, Limit: q.order.Sort.Limit, Bytes: math.MaxInt})
+	ranking, err := space.NewRanking(space.Sort{By: asked.Sort.By, Descending: asked.Sort.Descending, Decimal: asked.Sort.Decimal, Enum: asked.Sort.Enum, Limit: q.order.Sort.Limit, Bytes: math.MaxInt})
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +160,7 @@ const maxSortedTxBytes = 4 << 20
 func (tx *Tx) relyOn(q *sortedTxQuery, partitions []space.PartitionID, seqs []space.Seq, last []byte) {
 	check := q.txQuery
 	if sort := &q.order.Sort; last != nil {
-		check.bound = (&sortbound.Bound{By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, Last: last}).Append(nil)
+		check.bound = (&sortbound.Bound{By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, Enum: sort.Enum, Last: last}).Append(nil)
 	}
 	for i, p := range partitions {
 		check.partition, check.seq = p, seqs[i]

@@ -133,7 +133,7 @@ func (v *View[T]) get(ctx context.Context, key []byte) (space.Entry, error) {
 	if err := v.check(ctx); err != nil {
 		return space.Entry{}, err
 	}
-	e, ok, err := v.view.Get(ctx, key, v.consistency)
+	e, ok, err := v.view.Get(ctx, v.space.g.storedKey(v.space.def.ID, key), v.consistency)
 	switch {
 	case err != nil:
 		return e, viewError(err)

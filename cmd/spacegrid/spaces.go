@@ -95,7 +95,7 @@ func (f *termFlags) register(c *cobra.Command) {
 	f.mode.register(c)
 	c.Flags().StringArrayVar(&f.indexes, "index", nil, "index on a field, or on several: a,b (repeatable)")
 	c.Flags().StringArrayVar(&f.ordered, "ordered", nil, "like --index, but the last field also supports comparisons, ranges and query --order")
-	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type, such as seats:int or 'price:decimal(12,2)' (repeatable)")
+	c.Flags().StringArrayVar(&f.fields, "field", nil, "declare a field and its type as path:type, such as seats:int, id:uuid, 'size:enum(S|M|L)' or 'price:decimal(12,2)' (repeatable)")
 	c.Flags().DurationVar(&f.claimLease, "claim-lease", 0, "default lease of a claim; 0 means 30s")
 	c.Flags().IntVar(&f.maxAttempts, "max-attempts", 0, "how many claims of an entry may end without an ack; 0 means no limit")
 	c.Flags().StringVar(&f.deadLetter, "dead-letter", "", "space that an entry moves to after --max-attempts")
@@ -112,10 +112,7 @@ func (f *termFlags) parse() (indexes []space.Index, fields []space.Field, err er
 		}
 	}
 	for _, x := range f.fields {
-		path, word := x, ""
-		if i := strings.LastIndexByte(x, ':'); i >= 0 {
-			path, word = x[:i], x[i+1:]
-		}
+		path, word := declared.CutField(x)
 		if word == table.Text.String() { // what import --type calls it
 			word = predicate.String.String()
 		}

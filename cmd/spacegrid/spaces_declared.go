@@ -1,13 +1,16 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // typeTests are conditions that hold for exactly the values that filters compare with a type. @ is the field.
@@ -23,18 +26,36 @@ var typeTests = map[predicate.Type]string{
 	predicate.List:    "@ contains 0 or @ not contains 0",
 }
 
+// sqlTypeTests are typeTests for SQL types. They go by patterns, which compare text as it is stored.
+var sqlTypeTests = map[sqltype.Kind]string{
+	sqltype.Date:      "@ like '____-__-__' or @ like '%infinity' or @ like '% BC'",
+	sqltype.TimeOfDay: "@ like '__:__:__' or @ like '__:__:__.%' and @ not like '%0'",
+	sqltype.UUID: "@ like '________-____-____-____-____________' and " +
+		"not (@ like '%A%' or @ like '%B%' or @ like '%C%' or @ like '%D%' or @ like '%E%' or @ like '%F%')",
+	sqltype.Char:      "@ not like '% '",
+	sqltype.Enum:      "@ in ?",
+	sqltype.Opaque:    "@ is not null",
+	sqltype.Unordered: "@ is not null",
+	sqltype.List:      "@ is not null",
+}
+
 // noteOtherTypes counts the entries that hold another type in a field that has just been declared. They stay
 // as they are, and filters miss them. The space is altered already, so a failure to count is only a note.
 func (a *app) noteOtherTypes(ctx context.Context, g *grid.Grid, name string, fields []space.Field) {
 	for _, f := range fields {
 		set, err := predicate.IsNull(f.Path)
-		if typeTests[f.Type] == "" || err != nil {
+		test := cmp.Or(sqlTypeTests[sqltype.Type(f.SQL).Kind()], typeTests[f.Type])
+		if test == "" || err != nil {
 			continue
 		}
 		path := strings.TrimSuffix(set.String(), " is null") // quoted as a condition needs it
+		var args []any
+		if t := sqltype.Type(f.SQL); t.Kind() == sqltype.Enum {
+			args = []any{slices.Collect(t.Labels())}
+		}
 		var all, fitting int64
 		if all, err = g.Count(ctx, name, grid.Where(path+" is not null")); err == nil && all > 0 {
-			fitting, err = g.Count(ctx, name, grid.Where(strings.ReplaceAll(typeTests[f.Type], "@", path)))
+			fitting, err = g.Count(ctx, name, grid.Where(strings.ReplaceAll(test, "@", path), args...))
 		}
 		switch {
 		case err != nil:

@@ -30,10 +30,10 @@ type Where struct {
 }
 
 // Pass reports whether the predicate is true of the entry. It compares the decimal fields of the entry's space
-// as numbers, unless it tests one against what is no number.
+// as numbers and its SQL types as SQL does, unless the space would refuse the predicate as a filter.
 func (w Where) Pass(e *Entry) bool {
 	p := w.Predicate
-	if e.def != nil && e.def.HasDecimals() {
+	if e.def != nil && (e.def.HasDecimals() || e.def.HasSQLTypes()) {
 		if bound, err := e.def.BindCondition(p); err == nil {
 			p = bound
 		}

@@ -16,8 +16,12 @@ import (
 // decimalType matches decimal(p) and decimal(p,s).
 var decimalType = regexp.MustCompile(`^decimal *\( *(\d{1,2}) *(?:, *(\d{1,2}) *)?\)$`)
 
-// ParseField reads the declaration of a field. Its type is one of ParseType, decimal(p,s) or decimal(p).
+// ParseField reads the declaration of a field. Its type is one of ParseType, decimal(p,s), decimal(p), or an SQL type
+// such as date, uuid or enum(low|high).
 func ParseField(path, word string) (space.Field, error) {
+	if f, ok := declared.SQLField(path, word); ok {
+		return f, nil
+	}
 	m := decimalType.FindStringSubmatch(word)
 	if m == nil {
 		t, err := ParseType(word)

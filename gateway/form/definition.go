@@ -72,12 +72,15 @@ type Field struct {
 	// without a precision has any scale.
 	Precision int `json:"precision,omitempty"`
 	Scale     int `json:"scale,omitempty"`
+	// SQL is the type of SQL that the field compares as, such as "uuid" or "enum(low|high)". Type is then that of its
+	// stored values, and may be left out.
+	SQL string `json:"sql,omitempty"`
 }
 
 // TypeName returns the type as commands take it, such as "int" or "decimal(12,2)".
 func (f Field) TypeName() string {
 	if f.Precision == 0 && f.Scale == 0 {
-		return f.Type
+		return cmp.Or(f.SQL, f.Type)
 	}
 	return fmt.Sprintf("%s(%d,%d)", f.Type, f.Precision, f.Scale)
 }
@@ -112,7 +115,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		out.Indexes = append(out.Indexes, Index{Name: x.Name, Fields: x.Fields, Ordered: x.Ordered})
 	}
 	for _, f := range d.Fields {
-		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String(), Precision: int(f.Precision), Scale: int(f.Scale)})
+		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String(), Precision: int(f.Precision), Scale: int(f.Scale), SQL: f.SQL})
 	}
 	if d.DeadLetter != 0 {
 		out.DeadLetter = g.SpaceName(d.DeadLetter)
@@ -235,9 +238,13 @@ func fields(list []Field) ([]space.Field, error) {
 			return nil, refuse(`write "type": "decimal", or leave them out`, "field %s has a precision or scale, but the type %q", f.Path, f.Type)
 		}
 		field, err := ParseField(f.Path, f.TypeName())
+		if err == nil && f.SQL != "" && f.Type != "" {
+			field.Type, err = ParseType(f.Type)
+		}
 		if err != nil {
 			return nil, err
 		}
+		field.SQL = cmp.Or(f.SQL, field.SQL) // the definition's validation refuses a wrong one
 		out = append(out, field)
 	}
 	return out, nil
@@ -255,7 +262,7 @@ func ParseType(word string) (predicate.Type, error) {
 		}
 		names = append(names, t.String())
 	}
-	return 0, refuse("use "+strings.Join(names, ", ")+", decimal(12,2)", "unknown type %q of a field", word)
+	return 0, refuse("use "+strings.Join(names, ", ")+", decimal(12,2), date, timeofday, uuid, enum(low|high)", "unknown type %q of a field", word)
 }
 
 // parseLease reads a duration; none and forever are 0.

@@ -236,7 +236,8 @@ func (p *definitionParser) parse(args [][]byte, words []string) (refusal string)
 			if len(args) == 0 {
 				return textSyntax
 			}
-			f, err := form.ParseField(arg, strings.ToLower(string(args[0])))
+			word, _, _ := strings.Cut(string(args[0]), "(") // labels keep their case
+			f, err := form.ParseField(arg, strings.ToLower(word)+string(args[0][len(word):]))
 			if err != nil {
 				return errorText(err)
 			}

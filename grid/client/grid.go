@@ -104,6 +104,9 @@ func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error)
 			return nil, err
 		}
 	}
+	for i := range ops {
+		ops[i].Key = g.handle.StoredKey(ops[i].Space, ops[i].Key)
+	}
 	c := &router.Call{
 		Partition: g.handle.PartitionOf(ops[0].Space, ops[0].Key), Ops: ops,
 		Independent: len(ops) == 1, Isolated: len(ops) > 1 && g.remote.State().Level >= space.LevelAtomic,
@@ -145,6 +148,7 @@ func (g *Grid) get(ctx context.Context, id space.ID, key []byte) (space.Entry, e
 	if len(key) > space.MaxKeyBytes {
 		return space.Entry{}, handle.LongKey(key)
 	}
+	key = g.handle.StoredKey(id, key)
 	l := &router.Lookup{Get: rpc.Get{Partition: g.handle.PartitionOf(id, key), Space: id, Key: key}}
 	g.remote.Read(ctx, rpc.Linearizable, []*router.Lookup{l})
 	l.Found.Entry.Key = key

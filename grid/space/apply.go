@@ -264,7 +264,7 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	if sp == nil {
 		return CodeNoSpace
 	}
-	if sp.hasDecimals {
+	if sp.converts {
 		var code Code
 		if o, code = p.conformed(sp, o); code != OK {
 			return code

@@ -10,7 +10,7 @@ import (
 // another field are made at once.
 func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
-	next.def, next.hasDecimals = def, def.HasDecimals()
+	next.def, next.converts = def, def.converts()
 	next.limits, next.columns = def.Source.Limits.List(), def.Source.Columns.List()
 	next.table.SetTight(def.charged())
 	next.indexes = make([]*fieldIndex, len(def.Indexes))

@@ -13,8 +13,11 @@ import (
 // MaxDecimalDigits is the greatest precision of a decimal field, and the most digits that an addition may yield.
 const MaxDecimalDigits = decimal.MaxPrecision
 
-// TypeName returns the field's type as it is written in commands, such as "int" or "decimal(12,2)".
+// TypeName returns the field's type as it is written in commands, such as "int", "uuid" or "decimal(12,2)".
 func (f Field) TypeName() string {
+	if f.hasSQLType() {
+		return f.SQL
+	}
 	if f.Type == predicate.Decimal {
 		return f.decimalType().String()
 	}
@@ -45,10 +48,10 @@ func (d *Definition) declaresDecimal(path string) bool {
 	return ok
 }
 
-// ListsFields reports whether Fields is the complete list of what filters and indexes may name. Decimals
-// alone do not make it so, because declaring one must not break the queries on other fields.
+// ListsFields reports whether Fields is the complete list of what filters and indexes may name. Decimals and
+// SQL types alone do not make it so, because declaring one must not break the queries on other fields.
 func (d *Definition) ListsFields() bool {
-	return slices.ContainsFunc(d.Fields, func(f Field) bool { return !f.isDecimal() })
+	return slices.ContainsFunc(d.Fields, func(f Field) bool { return !f.isNumbered() })
 }
 
 // decimalProblem says what is wrong with the declaration of a field as a decimal, or returns "".
@@ -59,19 +62,24 @@ func (d *Definition) decimalProblem(f Field) string {
 		}
 		return ""
 	}
-	steps, err := predicate.SplitPath(f.Path)
-	for i := range steps {
-		steps[i] = quotedStep(steps[i])
-	}
 	switch {
 	case !f.decimalType().Valid():
 		return fmt.Sprintf("a decimal has a precision of 1 to %d digits, and a scale of at most its precision", MaxDecimalDigits)
-	case err != nil || strings.Join(steps, ".") != f.Path:
+	case !isNormalPath(f.Path):
 		return "the path of a decimal has quotes only around names with a dot or a quote"
 	case f.Path == quotedStep(d.Key), f.Path == d.Routing, f.Path == d.Group:
 		return "the key, routing or group field cannot be a decimal"
 	}
 	return ""
+}
+
+// isNormalPath reports whether a path is written as predicates name it.
+func isNormalPath(path string) bool {
+	steps, err := predicate.SplitPath(path)
+	for i := range steps {
+		steps[i] = quotedStep(steps[i])
+	}
+	return err == nil && strings.Join(steps, ".") == path
 }
 
 // Earlier releases refuse a type above predicate.Map, so decimals are encoded in a numbered field of the
@@ -82,13 +90,14 @@ func (d *Definition) decimalProblem(f Field) string {
 // listedFields returns the fields as earlier releases see them.
 func (d *Definition) listedFields() []Field {
 	switch {
-	case !d.HasDecimals():
+	case !d.converts():
 		return d.Fields
 	case !d.ListsFields():
 		return nil
 	}
 	listed := slices.Clone(d.Fields)
 	for i, f := range listed {
+		listed[i].SQL = ""
 		if f.isDecimal() {
 			listed[i] = Field{Path: f.Path}
 		}

@@ -9,13 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // BindFilter returns a template and a predicate, both as in Op, that compare the decimal fields of the space
-// as numbers, wherever they are evaluated. A template compares bytes, so its decimals move into the
-// predicate. Binding again changes nothing. The error is an *Error, for a constant that is no number.
+// as numbers and its SQL types as SQL does, wherever they are evaluated. A template compares bytes, so its decimals move into the
+// predicate. Binding again changes nothing. The error is an *Error, for a constant that its field cannot be
+// compared with.
 func (d *Definition) BindFilter(template, condition []byte) (boundTemplate, boundCondition []byte, err error) {
-	if !d.HasDecimals() {
+	if !d.converts() {
 		return template, condition, nil
 	}
 	return d.bindFilter(template, condition, predicate.Decode)
@@ -24,6 +26,9 @@ func (d *Definition) BindFilter(template, condition []byte) (boundTemplate, boun
 // BindCondition is BindFilter for a parsed predicate, whose constants still have all their digits.
 func (d *Definition) BindCondition(p *predicate.Predicate) (*predicate.Predicate, error) {
 	bound, err := p.WithDecimals(d.declaresDecimal)
+	if err == nil && d.HasSQLTypes() {
+		bound, err = bound.WithSQLTypes(d.SQLType)
+	}
 	return bound, d.refuseBinding(err)
 }
 
@@ -60,15 +65,23 @@ func (d *Definition) bindFilter(template, condition []byte, decode decodePredica
 	return template, bound.Append(nil), nil
 }
 
-// bindTemplate returns a template without its decimal fields, and a test for each of them. A decimal inside
-// of a map stays, in its stored form, because the template demands the whole map.
+// bindTemplate returns a template without the fields whose bytes cannot be compared, and a test for each of them. A
+// field inside of a map stays, in its stored form, because the template demands the whole map.
 func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predicate.Predicate, err error) {
 	if len(template) == 0 || !msgp.IsCanonical(template) {
 		return template, nil, nil
 	}
 	for name, v := range msgp.EachField(template) {
 		path := quotedStep(string(name))
-		if !d.declaresDecimal(path) || msgp.KindOf(v) == msgp.Nil {
+		if msgp.KindOf(v) == msgp.Nil {
+			continue
+		}
+		if stored, ok := d.templateValue(path, v); ok {
+			if !bytes.Equal(stored, v) {
+				if template, err = msgp.SetField(nil, template, string(name), stored); err != nil {
+					return nil, nil, err
+				}
+			}
 			continue
 		}
 		value, err := msgp.Decode(v)
@@ -86,7 +99,7 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 		template, tests = at.Unset(nil), append(tests, test)
 	}
 	for _, f := range d.Fields {
-		if f.isDecimal() && strings.Contains(f.Path, ".") {
+		if f.isNumbered() && strings.Contains(f.Path, ".") {
 			if stored, _ := f.storedIn(template, f.Path); stored != nil { // what does not fit matches nothing
 				template = stored
 			}
@@ -98,10 +111,17 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 	return template, tests, nil
 }
 
+// templateValue returns the bytes that a field has if it equals a value, and false if that takes a predicate.
+func (d *Definition) templateValue(path string, v []byte) ([]byte, bool) {
+	t := sqltype.Type(d.SQLType(path))
+	stored, err := t.Constant(v)
+	return stored, err == nil && t.Comparable() && !d.declaresDecimal(path)
+}
+
 // boundFilter is BindFilter inside a partition. A filter that cannot be bound keeps the meaning that it has
-// for its sender, which knows no decimals.
+// for its sender, which does not know these types.
 func (p *Partition) boundFilter(sp *entries, template, condition []byte) (boundTemplate, boundCondition []byte) {
-	if sp.hasDecimals {
+	if sp.converts {
 		if t, c, err := sp.def.bindFilter(template, condition, p.predicates.decode); err == nil {
 			return t, c
 		}

@@ -62,14 +62,17 @@ func (x *fieldIndex) keyWithDecimals(seed maphash.Seed, value []byte) (indexKey,
 // scanLimit is that of the definition. There is none while an index on a decimal is being built, because
 // declaring a decimal rebuilds the indexes that running queries rely on.
 func (sp *entries) scanLimit() int {
-	if sp.hasDecimals && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return x.decimals != 0 && !x.built() }) {
+	if sp.converts && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return x.decimals != 0 && !x.built() }) {
 		return math.MaxInt
 	}
 	return sp.def.scanLimit()
 }
 
 // sortsIndexedAsText reports whether a sort asks for the order of texts where an index has that of decimals.
-// A client of an earlier release does so, and must not meet the scan limit that the index used to spare it.
+// A client of an earlier release does so, and must not meet the scan limit that the index used to spare it. Nor must
+// the order of an enum, whose index has that of texts.
 func (sp *entries) sortsIndexedAsText(s *Sort) bool {
-	return !s.Decimal && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return x.ordersDecimals() && x.last() == s.By })
+	return !s.Decimal && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool {
+		return (x.ordersDecimals() || x.Ordered && s.Enum != "") && x.last() == s.By
+	})
 }

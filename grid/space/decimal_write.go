@@ -12,7 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
-// ConformDecimals makes an operation fit the decimal fields of the space. Written values get the stored form
+// ConformDecimals makes an operation fit the decimals and SQL types of the space. Written values get the stored form
 // of their type, mutations become those for decimals, and the filter is bound as by BindFilter. It replaces
 // slices of o, never writes into them, and reports whether it has replaced any. The error is an *Error of
 // CodeInvalid that names the key and the field.
@@ -30,14 +30,14 @@ func (d *Definition) ConformDecimals(o *Op) (changed bool, err error) {
 	return o.setFilter(template, condition) || changed, nil
 }
 
-// conformed returns an operation as a space with decimals runs it: o itself, or a converted copy.
+// conformed returns an operation as a space with decimals or SQL types runs it: o itself, or a converted copy.
 func (p *Partition) conformed(sp *entries, o *Op) (*Op, Code) {
-	if sp == nil || !sp.hasDecimals {
+	if sp == nil || !sp.converts {
 		return o, OK
 	}
 	conformed := *o
 	changed, err := sp.def.conformWrite(&conformed)
-	if err != nil {
+	if err != nil || sp.def.misspellsKey(o) {
 		return o, CodeInvalid
 	}
 	if !conformed.setFilter(p.boundFilter(sp, o.Template, o.Predicate)) && !changed {
@@ -46,26 +46,26 @@ func (p *Partition) conformed(sp *entries, o *Op) (*Op, Code) {
 	return new(conformed), OK
 }
 
-// storesAsIs reports whether a write needs no conversion of decimals.
+// storesAsIs reports whether a write needs no conversion.
 func (sp *entries) storesAsIs(o *Op) bool {
-	if !sp.hasDecimals {
+	if !sp.converts {
 		return true
 	}
 	write := *o
 	changed, err := sp.def.conformWrite(&write)
-	return err == nil && !changed
+	return err == nil && !changed && !sp.def.misspellsKey(o)
 }
 
 // conformWrite is ConformDecimals without the filter.
 func (d *Definition) conformWrite(o *Op) (changed bool, err error) {
 	for _, f := range d.Fields {
-		if !f.isDecimal() {
+		if !f.isNumbered() {
 			continue
 		}
-		if o.Code == OpWrite && o.Kind == KindFields {
+		if o.Code == OpWrite && o.Kind == KindFields && (f.isDecimal() || f.sqlType().Converts()) {
 			value, err := f.storedIn(o.Value, f.Path)
 			if err != nil {
-				return changed, d.refuseDecimal(o.Key, f, err)
+				return changed, d.refuseWrite(o.Key, f, err)
 			}
 			if value != nil {
 				o.Value, changed = value, true
@@ -74,7 +74,7 @@ func (d *Definition) conformWrite(o *Op) (changed bool, err error) {
 		for i := range o.Mutations {
 			m, replaced, err := f.conformMutation(&o.Mutations[i])
 			if err != nil {
-				return changed, d.refuseDecimal(o.Key, f, err)
+				return changed, d.refuseWrite(o.Key, f, err)
 			}
 			if replaced {
 				if !changed {
@@ -91,6 +91,9 @@ func (d *Definition) conformWrite(o *Op) (changed bool, err error) {
 func (f Field) stored(v []byte) ([]byte, error) {
 	if msgp.KindOf(v) == msgp.Nil {
 		return nil, nil
+	}
+	if f.hasSQLType() {
+		return storedSQL(f.sqlType(), v)
 	}
 	n, err := decimal.FromValue(v)
 	if err == nil {
@@ -147,7 +150,7 @@ var errDecimalMutation = errors.New("can only be set, unset, added to, lowered o
 
 // conformMutation returns a mutation as it has to be for the field, and whether that differs from m.
 func (f Field) conformMutation(m *Mutation) (_ Mutation, replaced bool, err error) {
-	if m.Code == MutUnset || m.Code == MutRemove {
+	if m.Code == MutUnset || m.Code == MutRemove && f.isDecimal() {
 		return Mutation{}, false, nil
 	}
 	below, reaches := f.stepsBelow(m)
@@ -159,6 +162,8 @@ func (f Field) conformMutation(m *Mutation) (_ Mutation, replaced bool, err erro
 		if m.Code == MutSet || m.Code == MutDefault || m.Code == MutLowest || m.Code == MutHighest {
 			arg, err = f.storedAt(m.Arg, below)
 		}
+	case f.hasSQLType():
+		arg, err = f.conformSQL(m, below == nil)
 	case below == nil:
 		err = errDecimalMutation
 	default:
@@ -219,7 +224,10 @@ func (f Field) checkAddend(arg []byte) error {
 	return fmt.Errorf("cannot add %s: %w", spell(arg), err)
 }
 
-func (d *Definition) refuseDecimal(key []byte, f Field, why error) error {
+func (d *Definition) refuseWrite(key []byte, f Field, why error) error {
+	if f.hasSQLType() {
+		return d.refuseSQL(key, f, why)
+	}
 	detail := fmt.Sprintf("space %q: ", d.Name)
 	if len(key) > 0 {
 		detail += fmt.Sprintf("entry %q: ", key)

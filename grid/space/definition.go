@@ -105,7 +105,7 @@ type Definition struct {
 	// that could match nothing is refused: see CheckFilter. Package grid converts
 	// what is written to these types where nothing is lost, and refuses the rest;
 	// entries that are there already stay. Empty: nothing is known of the fields. If all are
-	// decimals, filters may name other fields too.
+	// decimals or have an SQL type, filters may name other fields too.
 	Fields []Field
 	// Lease is granted when a write asks for none. 0 is forever.
 	Lease time.Duration
@@ -197,6 +197,10 @@ type Field struct {
 	// MaxDecimalDigits, of which exactly Scale follow the point. If both are 0, it keeps the scale that it
 	// is written with. A decimal is stored as text such as "12.50", and needs LevelDecimal.
 	Precision, Scale uint8
+	// SQL makes a field of the types String, Time, List or Any compare as a type of SQL does. It is "date", "uuid",
+	// "timeofday", "enum(low|high)" or another type of docs/entries.md, and needs LevelConstraints. Values, keys and the
+	// constants of filters are converted to the form in which PostgreSQL prints them, or refused.
+	SQL string
 }
 
 // Sink is a place that wants every change, as the partitions know it.
@@ -259,6 +263,8 @@ func (d *Definition) Validate() error {
 		return bad("at most %d declared fields", MaxFields)
 	case d.constraintProblem() != "":
 		return bad("%s", d.constraintProblem())
+	case d.HasSQLTypes() && len(d.numberedFields()) > MaxExtraBytes:
+		return bad("its SQL types, limits and defaults take more than %d bytes; declare a long enum as unordered(name)", MaxExtraBytes)
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.Source.Columns != Columns{} && len(d.numberedFields()) > MaxExtraBytes:
@@ -272,6 +278,8 @@ func (d *Definition) Validate() error {
 			return bad("the path of a declared field has 1 to %d bytes", MaxNameBytes)
 		case f.Type > predicate.Decimal:
 			return bad("field %s has the unknown type %d", f.Path, f.Type)
+		case f.sqlTypeProblem() != "":
+			return bad("field %s: %s", f.Path, f.sqlTypeProblem())
 		case d.decimalProblem(f) != "":
 			return bad("field %s: %s", f.Path, d.decimalProblem(f))
 		case slices.ContainsFunc(d.Fields[:i], func(g Field) bool { return g.Path == f.Path }):

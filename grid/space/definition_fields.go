@@ -30,7 +30,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.Columns)
-	b = d.appendConstraints(b)
+	b = d.appendSQLTypes(d.appendConstraints(b))
 	return append(b, d.Extra...)
 }
 
@@ -60,6 +60,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source = value.source()
 		case fieldDecimals:
 			readDecimals(d, &value)
+		case fieldSQLTypes:
+			readSQLTypes(d, &value)
 		case fieldLimits:
 			d.Source.Limits = readLimits(&value)
 		case fieldColumns:
@@ -84,7 +86,7 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
-	case len(d.Constraints) > 0, len(d.KeyFields) > 0:
+	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes():
 		return LevelConstraints
 	case d.Source.Columns != Columns{}:
 		return LevelTables

@@ -10,21 +10,21 @@ import (
 
 // entries is one space in one partition: the records, their leases and indexes.
 type entries struct {
-	def         Definition
-	table       *arena.Table
-	nextOrder   uint64         // of the next new entry; from 1
-	leases      *pairtree.Tree // (deadline, order) of the visible entries with a lease
-	hidden      *hiddenRuns
-	groups      *groups       // nil if the definition names no group
-	indexes     []*fieldIndex // as in def.Indexes
-	archived    *archived
-	evicted     *atomic.Uint64 // see TakeEvicted
-	structures  *structureTable
-	expired     *expiredEntries // empty unless the space is eventual
-	seed        maphash.Seed
-	hasDecimals bool        // def.HasDecimals
-	limits      []Limit     // def.Source.Limits
-	columns     columnRules // def.Source.Columns
+	def        Definition
+	table      *arena.Table
+	nextOrder  uint64         // of the next new entry; from 1
+	leases     *pairtree.Tree // (deadline, order) of the visible entries with a lease
+	hidden     *hiddenRuns
+	groups     *groups       // nil if the definition names no group
+	indexes    []*fieldIndex // as in def.Indexes
+	archived   *archived
+	evicted    *atomic.Uint64 // see TakeEvicted
+	structures *structureTable
+	expired    *expiredEntries // empty unless the space is eventual
+	seed       maphash.Seed
+	converts   bool        // def.converts
+	limits     []Limit     // def.Source.Limits
+	columns    columnRules // def.Source.Columns
 	// active is nil outside a partition. expiring and used say which of its lists have this space.
 	active         *activeSpaces
 	expiring, used bool
@@ -34,7 +34,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 	sp := &entries{
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
-		structures: new(structureTable), expired: new(expiredEntries), hasDecimals: def.HasDecimals(),
+		structures: new(structureTable), expired: new(expiredEntries), converts: def.converts(),
 		limits: def.Source.Limits.List(), columns: def.Source.Columns.List(), evicted: new(atomic.Uint64),
 	}
 	sp.table.SetTight(def.charged())

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // defaultSortBytes bounds a page, so that it fits into one answer of a member.
@@ -27,12 +28,25 @@ type Sort struct {
 	Descending bool
 	// Decimal orders the values as decimal numbers. It needs LevelDecimal.
 	Decimal bool
+	// Enum is the SQL of a [Field] that is an enum, and orders the values by its labels. It needs LevelConstraints.
+	Enum string
 	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
 	After []byte
 	// Limit is the maximum number of entries, at least 1.
 	Limit int
 	// Bytes ends the page with the entry at which keys and values reach this size. 0 means 4 MiB.
 	Bytes int
+}
+
+// hasKeys reports whether keys are ordered in place of the values.
+func (s *Sort) hasKeys() bool { return s.Decimal || s.Enum != "" }
+
+// key returns the key of a value, for which it may use buffer.
+func (s *Sort) key(buffer, value []byte) []byte {
+	if s.Decimal {
+		return decimal.Key(buffer, value)
+	}
+	return sqltype.Type(s.Enum).AppendSortKey(buffer, value)
 }
 
 // rankedEntry is an entry with its value of the sort field.
@@ -53,7 +67,7 @@ type Ranking struct {
 	after *rankedEntry   // nil for the first page
 	heap  []*rankedEntry // the last entry is on top
 	bytes int
-	key   []byte // scratch: the key of a decimal
+	key   []byte // scratch: the key of a decimal or a label
 }
 
 // NewRanking returns an empty ranking. It fails with ErrInvalid if s breaks the rules of its fields.
@@ -62,6 +76,9 @@ type Ranking struct {
 func NewRanking(s Sort) (*Ranking, error) {
 	if s.Limit < 1 || s.Bytes < 0 || s.Descending && s.By == "" {
 		return nil, &Error{Code: CodeInvalid, Detail: "a sorted page needs a positive limit, and a field if it is descending"}
+	}
+	if t := sqltype.Type(s.Enum); t != "" && (t.Kind() != sqltype.Enum || t.Check() != nil) {
+		return nil, &Error{Code: CodeInvalid, Detail: "the enum of a sorted page is malformed"}
 	}
 	s.Bytes = cmp.Or(s.Bytes, defaultSortBytes)
 	r := &Ranking{sort: s}
@@ -81,7 +98,7 @@ func (r *Ranking) Add(e Entry) {
 	if !ranks || r.passed(&x) || r.full() && r.compare(&x, r.heap[0]) > 0 {
 		return
 	}
-	if r.sort.Decimal {
+	if r.sort.hasKeys() {
 		x.by = bytes.Clone(x.by)
 	}
 	later := func(a, b *rankedEntry) bool { return r.compare(a, b) > 0 }
@@ -103,8 +120,8 @@ func (r *Ranking) ranked(e *Entry) (x rankedEntry, ok bool) {
 	if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
 		return x, false
 	}
-	if r.sort.Decimal {
-		r.key = append(r.key[:0], decimal.Key(r.key[:0], x.by)...)
+	if r.sort.hasKeys() {
+		r.key = append(r.key[:0], r.sort.key(r.key[:0], x.by)...)
 		x.by = r.key
 	}
 	return x, true
@@ -117,10 +134,10 @@ func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
 		return nil, true
 	}
 	bound, ok := sortbound.Parse(o.Value)
-	if !ok {
+	if !ok || bound.Enum != "" && p.Level() < LevelConstraints {
 		return nil, false
 	}
-	r, err := NewRanking(Sort{By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, After: bound.Last, Limit: 1})
+	r, err := NewRanking(Sort{By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, Enum: bound.Enum, After: bound.Last, Limit: 1})
 	return r, err == nil
 }
 
@@ -180,8 +197,8 @@ func (r *Ranking) Page() (entries []Entry, next []byte) {
 	if r.sort.By != "" {
 		by, _ = msgp.FieldPath(last.Value, r.sort.By)
 	}
-	if r.sort.Decimal {
-		by = decimal.Key(nil, by)
+	if r.sort.hasKeys() {
+		by = r.sort.key(nil, by)
 	}
 	return entries, appendBytes(binary.AppendUvarint(appendBytes(nil, by), last.Order), last.Key)
 }

@@ -75,6 +75,9 @@ func (s *rankSearch) run() Code {
 
 // sortedRoute returns the route through the ordered index of the sort field that has the most fields.
 func (s *rankSearch) sortedRoute() (best route, found bool) {
+	if s.ranking.sort.Enum != "" { // an index has the order of its texts
+		return best, false
+	}
 	for _, x := range s.sp.indexes {
 		if !x.Ordered || x.last() != s.ranking.sort.By || x.ordersDecimals() != s.ranking.sort.Decimal || found && len(x.Fields) <= len(best.index.Fields) {
 			continue

@@ -49,7 +49,7 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	layouts := make([]source.Layout, len(stamps))
 	for i, stamp := range stamps {
 		t := db.described[i].Load()
-		if t == nil || t.stamp != stamp.Columns {
+		if t == nil || t.stamp != stamp.Columns || !t.hasLabels(stamp.Labels) {
 			t, err = db.describeAgain(ctx, i)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
@@ -59,6 +59,7 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 				continue
 			}
 		}
+		t.labels.Store(&stamp.Labels)
 		layouts[i] = source.Layout{Dropped: t.dropped, Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
 		if t.followed() {
 			layouts[i].Version = t.stamp + stamp.Labels
@@ -68,6 +69,12 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 		}
 	}
 	return layouts, nil
+}
+
+// hasLabels reports whether the description is known to have the labels that a stamp stands for.
+func (t *table) hasLabels(stamp string) bool {
+	seen := t.labels.Load()
+	return stamp == "" || seen != nil && *seen == stamp
 }
 
 // withTable calls fn with a table's cached description, and again with a new one if that proves out of date.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -34,6 +35,9 @@ FROM tree JOIN pg_class c USING (oid) WHERE relkind <> 'p' ORDER BY 1`
 
 // table joins a table's settings with what the catalog said at one time. It is immutable.
 type table struct {
+	// labels is the stamp of the labels of its enums, once Layouts has compared it.
+	labels atomic.Pointer[string]
+
 	*tableConfig
 	codec *pgtable.Codec
 

@@ -108,9 +108,17 @@ func spaceName(d *codec.Decoder) string { return d.String(space.MaxNameBytes) }
 
 func spaceID(d *codec.Decoder) space.ID { return space.ID(d.Uint(uint64(^space.ID(0)))) }
 
+// sqlTypeFollows marks the type of a field that has an SQL type too. It needs space.LevelConstraints.
+const sqlTypeFollows = 0x80
+
 func putField(e *codec.Encoder, f *space.Field) {
 	e.String(f.Path)
-	e.Byte(byte(f.Type))
+	if f.SQL == "" {
+		e.Byte(byte(f.Type))
+	} else {
+		e.Byte(byte(f.Type) | sqlTypeFollows)
+		e.String(f.SQL)
+	}
 	if f.Type == predicate.Decimal {
 		e.Byte(f.Precision)
 		e.Byte(f.Scale)
@@ -119,6 +127,12 @@ func putField(e *codec.Encoder, f *space.Field) {
 
 func field(d *codec.Decoder) space.Field {
 	f := space.Field{Path: d.String(space.MaxNameBytes), Type: predicate.Type(d.Byte())}
+	if f.Type&sqlTypeFollows != 0 {
+		f.Type, f.SQL = f.Type&^sqlTypeFollows, d.String(space.MaxExtraBytes)
+		if f.SQL == "" {
+			f.Type |= sqlTypeFollows // an unknown type, which the alteration refuses
+		}
+	}
 	if f.Type == predicate.Decimal {
 		f.Precision, f.Scale = d.Byte(), d.Byte()
 	}

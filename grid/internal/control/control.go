@@ -106,7 +106,7 @@ func (s *State) allows(command Command) Reply {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelStructures, s.Level)}
 	}
 	if c, ok := command.(*AlterSpace); ok && (&space.Definition{Fields: c.AddFields}).Level() > s.Level {
-		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("a decimal field needs level %d, and the grid is at %d", space.LevelDecimal, s.Level)}
+		return Reply{Code: CodeLevel, Version: s.Version, Detail: fieldsNeedLevel(c.AddFields, s.Level)}
 	}
 	if c, ok := command.(*AlterSpace); ok && c.altersDistribution() && s.Level < space.LevelOrigins {
 		return Reply{Code: CodeLevel, Version: s.Version, Detail: fmt.Sprintf("this needs level %d, and the grid is at %d", space.LevelOrigins, s.Level)}

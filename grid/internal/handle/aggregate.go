@@ -22,6 +22,7 @@ type AggregateQuery struct {
 // Aggregate computes an aggregate over the entries that match an encoded filter.
 func (h *Handle) Aggregate(ctx context.Context, def *space.Definition, template, condition []byte, q *AggregateQuery) (*aggregate.Result, error) {
 	h.WarnOfNumericText(ctx, def.ID, condition, declared.RankedPaths(&q.Spec)...)
+	h.WarnOfTimeText(ctx, def.ID, template, condition)
 	countsAll := q.Spec.CountsOnly() && len(template) == 0 && len(condition) == 0
 	memoryOnly := !q.Archive && !countsAll && !h.complete(def.ID)
 	total, err := h.aggregateTotal(ctx, q, rpc.Aggregate{

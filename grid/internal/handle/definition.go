@@ -25,10 +25,8 @@ func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.D
 	if err := def.CheckIndexes(); err != nil {
 		return space.Definition{}, err
 	}
-	if def.HasDecimals() { // a member of an earlier release would take the declaration for an unknown setting
-		if err := h.NeedLevel(ctx, space.LevelDecimal, "a decimal field"); err != nil {
-			return space.Definition{}, err
-		}
+	if err := h.needLevelOfTypes(ctx, def.Fields); err != nil {
+		return space.Definition{}, err
 	}
 	if def.Evict != space.EvictToArchive {
 		if err := h.NeedLevel(ctx, space.LevelEviction, "an eviction policy"); err != nil {
@@ -96,10 +94,8 @@ func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSp
 			return space.Definition{}, err
 		}
 	}
-	if (&space.Definition{Fields: c.AddFields}).HasDecimals() {
-		if err := h.NeedLevel(ctx, space.LevelDecimal, "a decimal field"); err != nil {
-			return space.Definition{}, err
-		}
+	if err := h.needLevelOfTypes(ctx, c.AddFields); err != nil {
+		return space.Definition{}, err
 	}
 	if c.Evict != nil {
 		if err := h.NeedLevel(ctx, space.LevelEviction, "an eviction policy"); err != nil {

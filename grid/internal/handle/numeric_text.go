@@ -23,6 +23,7 @@ const (
 // textSample is what a sample of a space has shown. It is immutable.
 type textSample struct {
 	paths []string
+	times map[string]string // as of declared.TimeText
 	taken time.Time
 }
 
@@ -33,9 +34,12 @@ type textField struct {
 }
 
 // NumericTextWarning implements grid.Grid.QueryWarning for an encoded condition.
-func (h *Handle) NumericTextWarning(ctx context.Context, id space.ID, condition []byte, sorted ...string) string {
+func (h *Handle) NumericTextWarning(ctx context.Context, id space.ID, template, condition []byte, sorted ...string) string {
 	if def, path := h.numericText(ctx, id, condition, sorted); def != nil {
 		return declared.NumericTextWarning(def, path)
+	}
+	if def, path, word := h.timeText(ctx, id, template, condition); def != nil {
+		return declared.TimeTextWarning(def, path, word)
 	}
 	return ""
 }
@@ -49,6 +53,38 @@ func (h *Handle) WarnOfNumericText(ctx context.Context, id space.ID, condition [
 	if _, warned := h.hints.numericTextWarned.LoadOrStore(textField{id, path}, struct{}{}); !warned {
 		cmp.Or(h.Log, h.Host.Logger(), slog.Default()).Warn("a search compares numbers as text", "space", def.Name, "hint", declared.NumericTextWarning(def, path))
 	}
+}
+
+// WarnOfTimeText is WarnOfNumericText for text that is compared with a time.
+func (h *Handle) WarnOfTimeText(ctx context.Context, id space.ID, template, condition []byte) {
+	def, path, word := h.timeText(ctx, id, template, condition)
+	if def == nil {
+		return
+	}
+	if _, warned := h.hints.numericTextWarned.LoadOrStore(textField{id, path}, struct{}{}); !warned {
+		cmp.Or(h.Log, h.Host.Logger(), slog.Default()).Warn("a search compares text with a time", "space", def.Name, "hint", declared.TimeTextWarning(def, path, word))
+	}
+}
+
+// timeText returns a field of undeclared text that a query compares with a time, and the type to declare, or a nil definition.
+func (h *Handle) timeText(ctx context.Context, id space.ID, template, condition []byte) (def *space.Definition, path, word string) {
+	def, ok := h.Router.State().SpaceByID(id)
+	sample, fresh := h.keptTextSample(id)
+	if !ok || fresh && len(sample.times) == 0 {
+		return nil, "", ""
+	}
+	for _, path := range declared.TimePaths(template, condition) {
+		if !declared.ComparesAsStored(def, path) {
+			continue
+		}
+		if !fresh {
+			sample, fresh = h.takeTextSample(ctx, id), true
+		}
+		if word := sample.times[path]; word != "" {
+			return def, path, word
+		}
+	}
+	return nil, "", ""
 }
 
 // numericText returns a field of undeclared numeric text that a query compares or sorts by, or nil and "".
@@ -93,7 +129,7 @@ func (h *Handle) takeTextSample(ctx context.Context, id space.ID) textSample {
 			break
 		}
 		if len(m.Entries) > 0 {
-			sample := textSample{declared.NumericText(m.Entries), time.Now()}
+			sample := textSample{declared.NumericText(m.Entries), declared.TimeText(m.Entries), time.Now()}
 			h.hints.textSamples.Store(id, sample)
 			return sample
 		}

@@ -37,7 +37,7 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 		if err := c.Plan.Storable(); err != nil {
 			return nil, err
 		}
-		wanted.Mode = mode
+		wanted.Mode, wanted.Fields = mode, h.createdFields(wanted.Fields)
 		def, err = h.CreateSpace(ctx, wanted)
 		if errors.Is(err, control.ErrSpaceConflict) { // created concurrently
 			def, err = h.Describe(ctx, name)
@@ -75,10 +75,10 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 // missingFields returns the declarations that an existing space lacks. A decimal replaces the type any, but no
 // other type, since the programs that rely on that may not read decimals.
 func missingFields(l *typed.Layout, def, wanted *space.Definition) (missing []space.Field, err error) {
-	for _, f := range wanted.Fields {
+	for _, f := range withoutDates(wanted.Fields) {
 		i := slices.IndexFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 		switch {
-		case i < 0, f.Type == predicate.Decimal && def.Fields[i].Type == predicate.Any:
+		case i < 0, f.Type == predicate.Decimal && def.Fields[i].Type == predicate.Any, lacksSQLType(def, def.Fields[i], f):
 			missing = append(missing, f)
 		case f.Type == predicate.Decimal && def.Fields[i].Type != predicate.Decimal:
 			return nil, &control.Error{

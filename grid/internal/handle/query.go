@@ -64,6 +64,7 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 		return
 	}
 	h.WarnOfNumericText(ctx, def.ID, condition, declared.NumberPaths(template)...)
+	h.WarnOfTimeText(ctx, def.ID, template, condition)
 	if o.Consistent {
 		h.querySnapshot(ctx, def, snapshot.Query{Template: template, Predicate: condition}, o, yield)
 		return

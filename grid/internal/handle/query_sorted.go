@@ -85,6 +85,7 @@ func (h *Handle) newSortedQuery(ctx context.Context, def *space.Definition, temp
 	}
 	if view == nil { // a view must answer without the members
 		h.WarnOfNumericText(ctx, def.ID, condition, o.OrderBy)
+		h.WarnOfTimeText(ctx, def.ID, template, condition)
 	}
 	current, _ := h.Router.State().SpaceByID(def.ID)
 	query, err := keyset.New(def, current, o.OrderBy, o.After, o.Limit)

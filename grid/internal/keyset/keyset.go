@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // The number of entries in a page, by default and at most.
@@ -35,7 +36,7 @@ type Query struct {
 
 // New checks an order and a cursor, either of which may be empty. A limit of 0 is DefaultLimit, and one
 // above MaxLimit is lowered to it. def lists the fields that may be named, and current, which may be nil,
-// says which are decimals. The error is space.ErrInvalid.
+// says which are decimals or have SQL types. The error is space.ErrInvalid.
 func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Query, error) {
 	if limit <= 0 {
 		limit = DefaultLimit
@@ -44,6 +45,9 @@ func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Qu
 	q.Sort.By, q.Sort.Descending = strings.CutPrefix(orderBy, "-")
 	if current != nil {
 		_, q.Sort.Decimal = current.Decimal(q.Sort.By)
+		if err := q.bindSQLType(sqltype.Type(current.SQLType(q.Sort.By))); err != nil {
+			return nil, err
+		}
 	}
 	if orderBy != "" {
 		if err := q.checkField(); err != nil {
@@ -61,6 +65,19 @@ func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Qu
 		}
 	}
 	return q, nil
+}
+
+func (q *Query) bindSQLType(t sqltype.Type) error {
+	if !t.Ordered() {
+		return &space.Error{
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: field %s is of type %s, which the grid cannot order as SQL does", q.def.Name, q.Sort.By, t.Name()),
+			Hint: "sort by another field, or declare this one as string or any to sort its values as they are stored",
+		}
+	}
+	if t.Kind() == sqltype.Enum {
+		q.Sort.Enum = string(t)
+	}
+	return nil
 }
 
 func (q *Query) checkField() error {
@@ -81,8 +98,8 @@ func (q *Query) Cursor(position []byte) string {
 	if len(position) == 0 {
 		return ""
 	}
-	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s", q.def.Name, q.orderBy, position))
-	if q.Sort.Decimal { // a cursor from before the declaration is a position in another order
+	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s%s", q.def.Name, q.orderBy, position, q.Sort.Enum)) // new labels move the ranks
+	if q.Sort.Decimal {                                                                                     // a cursor from before the declaration is a position in another order
 		sum = ^sum
 	}
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(slices.Clip(position), sum))

@@ -76,6 +76,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			Fields: declared.AtLevel(d.Fields, m.router.State().Level),
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
+		declared.FitDefinition(&def)
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}

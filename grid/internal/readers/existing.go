@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // keptDefinition returns notes on what an existing space will still lack of the definition that a reader would give a new
@@ -41,6 +42,9 @@ func keptDefinition(have, want *space.Definition, uuids []string, level space.Le
 	if len(inexact) > 0 {
 		notes = append(notes, fmt.Sprintf("space %s exists, and declares no type for %s, so text that is written or compared there stays text, "+
 			"and filters can miss entries; to declare the columns: %s", have.Name, strings.Join(inexact, ", "), alter+strings.Join(fields, " ")))
+	}
+	if warning := declared.UndeclaredSQLTypes(have, want.Fields); warning != "" {
+		notes = append(notes, warning)
 	}
 	undeclared := slices.DeleteFunc(slices.Clone(uuids), func(name string) bool { return declares(have, name) })
 	if len(undeclared) > 0 {

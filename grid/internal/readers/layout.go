@@ -70,6 +70,8 @@ func (r *run) adoptLayouts(ctx context.Context, db *database, w *writer) error {
 		}
 		old := w.records[id]
 		next := old.next(l, db.tables[i].Owner)
+		next.fields = declared.SQLAtLevel(next.fields, r.router.State().Level)
+		r.warnOfSQLTypes(id, next.fields)
 		if w.records[id] = next; old != nil {
 			if slices.Equal(old.fields, next.fields) && maps.Equal(old.columns, next.columns) {
 				continue
@@ -145,8 +147,8 @@ func alteration(def *space.Definition, before, after []space.Field) *cluster.Alt
 		case have.Type != old.Type:
 		case now == nil && len(after) > 0: // a table with too many columns declares none
 			c.DropFields = append(c.DropFields, old.Path)
-		case now != nil && *now != old:
-			c.AddFields = append(c.AddFields, *now)
+		case now != nil && *now != old && followedField(def, *have, old, *now) != *have:
+			c.AddFields = append(c.AddFields, followedField(def, *have, old, *now))
 		}
 	}
 	for _, now := range after {

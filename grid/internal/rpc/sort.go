@@ -19,8 +19,11 @@ func appendSort(dst []byte, s *space.Sort) []byte {
 	}
 	dst = wire.AppendBool(wire.AppendString(dst, s.By), s.Descending)
 	dst = binary.AppendUvarint(wire.AppendBytes(dst, s.After), uint64(s.Limit))
-	if s.Decimal { // earlier releases refuse the byte
-		dst = wire.AppendBool(dst, true)
+	if s.Decimal || s.Enum != "" { // earlier releases refuse the byte
+		dst = wire.AppendBool(dst, s.Decimal)
+	}
+	if s.Enum != "" {
+		dst = wire.AppendString(dst, s.Enum)
 	}
 	return dst
 }
@@ -35,5 +38,8 @@ func parseSort(p *wire.Parser) *space.Sort {
 		p.Fail(fmt.Errorf("a sorted page of %d entries, more than %d", limit, maxSortLimit))
 	}
 	s.Limit, s.Decimal = int(limit), p.Len() > 0 && p.Bool()
+	if p.Len() > 0 {
+		s.Enum = p.String(space.MaxExtraBytes)
+	}
 	return s
 }

@@ -31,7 +31,7 @@ func (c *checkedParts) amend(op *space.Op) error {
 			err = c.mutate(op, p.asMutation())
 		case Condition:
 			if p = p.withDecimals(c.current); c.layout.Converts || p.args != nil {
-				p = p.bind(c.layout.Plan.Compared)
+				p = p.bind(withSQLTypes(c.current, c.layout.Plan.Compared))
 			}
 			err = c.layout.zeros.apply(p).amend(op)
 		default:

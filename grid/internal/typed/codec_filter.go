@@ -160,7 +160,7 @@ func (c Condition) untyped(def *space.Definition) Condition {
 
 // untypedBinder matches an argument in each form that its field may hold.
 func untypedBinder(def *space.Definition) constantBinder {
-	return func(path []string, op string, a gocodec.Argument) ([][]byte, error) {
+	return withSQLTypes(def, func(path []string, op string, a gocodec.Argument) ([][]byte, error) {
 		values, err := a.Untyped(path, op)
 		if len(values) < 2 || op != "=" {
 			return values, err
@@ -173,7 +173,7 @@ func untypedBinder(def *space.Definition) constantBinder {
 			return values[:1], nil // so that CheckFilter reports the error
 		}
 		return admitted, nil
-	}
+	})
 }
 
 // equalsAny returns the predicate that the field at a path has one of the stored values.
@@ -281,7 +281,7 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder, zeros 
 // definition, or nil.
 func (l *Layout) Bind(current *space.Definition, f Filter) Filter {
 	if f = BindDecimals(current, f); !l.Converts && !hasArguments(f) && l.zeros == nil {
-		return f
+		return bindSQLTypes(current, f)
 	}
-	return bindFilter(f, l.Plan.Compared, l.zeros)
+	return bindSQLTypes(current, bindFilter(f, withSQLTypes(current, l.Plan.Compared), l.zeros))
 }

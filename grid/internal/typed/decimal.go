@@ -87,7 +87,11 @@ func BindDecimals(def *space.Definition, f Filter) Filter {
 
 func (c Condition) withDecimals(def *space.Definition) Condition {
 	if c.err == nil && c.p != nil && def != nil {
-		c.p, c.err = def.BindCondition(c.p)
+		decimals := *def
+		if def.HasSQLTypes() { // they are bound after the arguments
+			decimals.Fields = declared.SQLAtLevel(def.Fields, space.LevelDecimal)
+		}
+		c.p, c.err = decimals.BindCondition(c.p)
 	}
 	return c
 }

@@ -36,7 +36,7 @@ type Layout struct {
 	fields  []space.Field // every stored field, with the type that a filter may compare it with
 	// declared is fields with the types that the option declare gives the space.
 	declared []space.Field
-	decimals []space.Field // those with the option decimal
+	decimals []space.Field // those with the option decimal or an SQL type
 	zeros    zeroFields
 
 	Plan     *gocodec.Plan
@@ -159,7 +159,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 }
 
 func (l *Layout) addField(path string, stored predicate.Type, form gocodec.Form) {
-	l.declared = append(l.declared, space.Field{Path: path, Type: stored})
+	l.declared = append(l.declared, space.Field{Path: path, Type: stored, SQL: sqlTypeOf(form)})
 	if stored == predicate.String && (form == gocodec.Text || form == gocodec.Decimal) {
 		stored = predicate.Any // filters also look for the bytes from before the field had the option
 	}
@@ -223,13 +223,15 @@ func (x *layoutField) option(o string) error {
 		return nil
 	case "decimal":
 		return x.decimal(argument)
+	case "uuid", "enum", "timeofday":
+		return x.sqlType(word, argument)
 	case "omitempty":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, date, json or nullable", "unknown tag option %q", o)
+		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, date, uuid, timeofday, enum=a|b, json or nullable", "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
 	}
@@ -312,7 +314,7 @@ func (l *Layout) Definition(name string) (space.Definition, error) {
 // Declare returns a definition with the struct's fields declared, so that a filter may name no other.
 func (l *Layout) Declare(def *space.Definition) space.Definition {
 	declared := *def
-	declared.Fields = l.fields
+	declared.Fields = l.comparedIn(def)
 	return declared
 }
 

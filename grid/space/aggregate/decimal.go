@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // decimalSumBytes is what a decimal sum takes in memory, roughly.
@@ -22,8 +23,10 @@ type decimalPath struct {
 }
 
 // Bind makes the columns and groups exact for the decimal fields of a space. Their sums, averages, extremes
-// and groups are then strings such as "12.50". Package grid calls it.
+// and groups are then strings such as "12.50". Enums are ordered by their labels, and Validate then refuses
+// what the grid cannot compute for an SQL type. Package grid calls it.
 func (s *Spec) Bind(def *space.Definition) {
+	s.bindSQLTypes(def)
 	s.decimals = nil
 	for _, f := range def.Fields {
 		reads := func(c Column) bool { return c.Path == f.Path && c.Func != FuncCount }
@@ -33,13 +36,21 @@ func (s *Spec) Bind(def *space.Definition) {
 	}
 }
 
-// BindHaving returns a condition on the rows of a bound specification that is exact for their decimals. The
-// error is a *space.Error, for a decimal that is compared with what is no number.
+// BindHaving returns a condition on the rows of a bound specification that is exact for their decimals and SQL
+// types. The error is a *space.Error, for a value that is compared with what is not of its type.
 func (s *Spec) BindHaving(having *predicate.Predicate) (*predicate.Predicate, error) {
 	having, err := having.WithDecimals(func(path string) bool {
 		steps, err := predicate.SplitPath(path)
 		return err == nil && len(steps) == 1 && s.showsDecimal(steps[0])
 	})
+	if err == nil && len(s.sqlTypes) > 0 {
+		having, err = having.WithSQLTypes(func(path string) string {
+			if steps, err := predicate.SplitPath(path); err == nil && len(steps) == 1 {
+				return string(s.shownSQLType(steps[0]))
+			}
+			return ""
+		})
+	}
 	if err != nil {
 		return nil, invalid("", "the condition on rows: %v", err)
 	}
@@ -65,10 +76,13 @@ func (s *Spec) showsDecimal(name string) bool {
 	return s.decimalAt(name) != nil
 }
 
-// comparer returns the order of decimals or that of all values.
-func comparer(decimals bool) func(a, b []byte) int {
-	if decimals {
+// comparer returns the order of the column or the group of a name.
+func (s *Spec) comparer(name string) func(a, b []byte) int {
+	if s.showsDecimal(name) {
 		return decimal.CompareValues
+	}
+	if t := s.shownSQLType(name); t.Kind() == sqltype.Enum {
+		return t.Compare
 	}
 	return msgp.Compare
 }
@@ -78,10 +92,13 @@ func (s *Spec) compareAt(path string, a, b []byte) int {
 	if s.decimalAt(path) != nil {
 		return decimal.CompareValues(a, b)
 	}
+	if t := s.sqlTypeAt(path); t != "" && t.Kind() == sqltype.Enum {
+		return t.Compare(a, b)
+	}
 	return msgp.Compare(a, b)
 }
 
-// appendDecimals appends the optional last part of a specification.
+// appendDecimals appends the decimals of a specification, if it has any.
 func (s *Spec) appendDecimals(dst []byte) []byte {
 	if len(s.decimals) == 0 {
 		return dst

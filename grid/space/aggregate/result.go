@@ -199,7 +199,7 @@ func (s *Spec) ordering() func(a, b *Row) int {
 			group:      slices.Index(s.GroupBy, o.Name),
 			column:     slices.IndexFunc(s.Columns, func(c Column) bool { return c.Title() == o.Name }),
 			descending: o.Descending,
-			compare:    comparer(s.showsDecimal(o.Name)),
+			compare:    s.comparer(o.Name),
 		})
 	}
 	return func(a, b *Row) int {

@@ -149,6 +149,7 @@ type Spec struct {
 	Limit int
 
 	decimals []decimalPath // see Bind
+	sqlTypes []sqlPath
 }
 
 // Validate reports what is wrong with s, or nil.
@@ -190,7 +191,7 @@ func (s *Spec) Validate() error {
 			return invalid("", "ordered by %q, which is a list of entries", o.Name)
 		}
 	}
-	return nil
+	return s.checkSQLTypes()
 }
 
 func (c *Column) validate() error {
@@ -235,7 +236,7 @@ func (s *Spec) Append(dst []byte) []byte {
 		dst = appendBytes(dst, c.Path)
 		dst = appendBytes(dst, c.Name)
 	}
-	return s.appendDecimals(dst)
+	return s.appendTypes(dst)
 }
 
 // DecodeSpec reads what Append wrote and validates it. It shares nothing with b.
@@ -251,7 +252,7 @@ func DecodeSpec(b []byte) (Spec, error) {
 		c.Path, c.Name = string(d.bytes()), string(d.bytes())
 		s.Columns = append(s.Columns, c)
 	}
-	if s.readDecimals(&d); !d.done() {
+	if s.readTypes(&d); !d.done() {
 		return Spec{}, invalid("", "a damaged specification")
 	}
 	if err := s.Validate(); err != nil {

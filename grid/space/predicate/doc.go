@@ -70,6 +70,11 @@
 // NaN is equal to itself and above infinity. What is no number is null, and so is a
 // computation with NaN, an infinity or an operand of more than 200 digits.
 //
+// # SQL types
+//
+// [Predicate.WithSQLTypes] rewrites the tests of dates, times of day, UUIDs and enums so that
+// they agree with SQL, and refuses those of types that the grid cannot compare.
+//
 // # Logic
 //
 // Logic has three values, as in SQL. Not unknown is unknown; `and` is false if

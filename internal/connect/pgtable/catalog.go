@@ -111,7 +111,8 @@ ORDER BY NOT indisprimary, 1`
 	// typeSelect describes the types with modifiers in a relation x.
 	typeSelect = `
 SELECT x.oid, x.modifier, format_type(t.oid, x.modifier), format_type(t.oid, -1), t.typname::text, t.typnamespace = 'pg_catalog'::regnamespace,
-	t.typtype, t.typbasetype, t.typtypmod, CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typdelim
+	t.typtype, t.typbasetype, t.typtypmod, CASE WHEN t.typinput = 'array_in'::regproc THEN t.typelem ELSE 0 END, t.typdelim,
+	ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder)
 FROM x JOIN pg_type t ON t.oid = x.oid`
 
 	typeQuery        = `WITH x(oid, modifier) AS (SELECT $1::oid, $2::integer)` + typeSelect
@@ -129,6 +130,7 @@ type typeRow struct {
 	BaseModifier       int32
 	Element            uint32
 	Delimiter          byte
+	Labels             []string
 }
 
 // Describe reads a table or a view from the catalog. [ParseName] says how the name is read. Columns
@@ -236,13 +238,13 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 			return nil, err
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
-		t.limit = b.limit
+		t.limit, t.sql = b.limit, b.sql
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, read, element, modifier); err != nil {
 			return nil, err
 		}
 		if t.element.Supported() {
-			t.kind = kindArray
+			t.kind, t.sql = kindArray, listOf(t.element)
 		}
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
@@ -256,6 +258,9 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 		}
 	default:
 		t.kind = kindOther // enums, ranges and the types of extensions
+	}
+	if class != 'd' && element == 0 {
+		t.sql = sqlTypeOf(&r, t.kind)
 	}
 	return t, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // Options select the columns of a table and say how its keys are made. The zero value takes every
@@ -137,6 +138,7 @@ func (c *Codec) Definition(name string) space.Definition {
 			}
 			def.Fields = append(def.Fields, column.Type.Field(path))
 		}
+		declared.FitDerived(def.Fields)
 	}
 	for _, x := range c.Table.Indexes {
 		unusable := slices.ContainsFunc(x.Columns, func(name string) bool { return c.Position(name) < 0 || strings.Contains(name, ".") })

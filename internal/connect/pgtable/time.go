@@ -8,12 +8,11 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 var (
-	// PostgreSQL has microseconds, so no finite timestamp maps to these two.
-	infinity         = time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)
-	negativeInfinity = time.Date(0, 1, 1, 0, 0, 0, 1, time.UTC)
+	infinity, negativeInfinity = sqltype.Infinity, sqltype.NegativeInfinity
 
 	// These match the text forms under Settings. Other text is parsed here and not by the server,
 	// which would accept "now", and guess the zone or the order of day and month.

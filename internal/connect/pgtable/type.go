@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // kind selects the conversion of a type.
@@ -77,6 +78,7 @@ type Type struct {
 	Cast string
 
 	kind      kind
+	sql       sqltype.Type
 	decimal   decimal.Type // of a numeric
 	length    int          // of varchar(n), or 0
 	element   *Type        // of an array
@@ -99,7 +101,7 @@ func decimalType(modifier int32) decimal.Type {
 
 // Field returns what a space should declare for a field of the type.
 func (t *Type) Field(path string) space.Field {
-	return space.Field{Path: path, Type: t.declared(), Precision: t.decimal.Precision, Scale: t.decimal.Scale}
+	return space.Field{Path: path, Type: t.declared(), Precision: t.decimal.Precision, Scale: t.decimal.Scale, SQL: string(t.sql)}
 }
 
 // declared is Any where values have several kinds, as floats do because of NaN.

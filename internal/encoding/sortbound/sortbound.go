@@ -7,13 +7,15 @@ import "encoding/binary"
 const (
 	flagDescending = 1 << iota
 	flagDecimal
+	flagEnum
 	flagsEnd
 )
 
-// Bound is a position in the order of a field. The first three fields are those of a space.Sort.
+// Bound is a position in the order of a field. The first four fields are those of a space.Sort.
 type Bound struct {
 	By                  string
 	Descending, Decimal bool
+	Enum                string
 	Last                []byte // the position of the last entry, as a Sort.After
 }
 
@@ -26,8 +28,14 @@ func (b *Bound) Append(dst []byte) []byte {
 	if b.Decimal {
 		flags |= flagDecimal
 	}
-	dst = binary.AppendUvarint(append(dst, flags), uint64(len(b.By)))
-	return append(append(dst, b.By...), b.Last...)
+	if b.Enum == "" {
+		return append(appendText(append(dst, flags), b.By), b.Last...)
+	}
+	return append(appendText(appendText(append(dst, flags|flagEnum), b.By), b.Enum), b.Last...)
+}
+
+func appendText(dst []byte, text string) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
 // Parse reads what Append wrote, and reports whether that is well formed. Last aliases encoded.
@@ -35,10 +43,23 @@ func Parse(encoded []byte) (Bound, bool) {
 	if len(encoded) == 0 || encoded[0] >= flagsEnd {
 		return Bound{}, false
 	}
-	size, n := binary.Uvarint(encoded[1:])
-	if n <= 0 || size >= uint64(len(encoded)-1-n) {
+	b := Bound{Descending: encoded[0]&flagDescending != 0, Decimal: encoded[0]&flagDecimal != 0}
+	b.By, b.Last = cutText(encoded[1:])
+	if encoded[0]&flagEnum != 0 {
+		b.Enum, b.Last = cutText(b.Last)
+	}
+	if len(b.Last) == 0 || encoded[0]&flagEnum != 0 && b.Enum == "" {
 		return Bound{}, false
 	}
-	rest := encoded[1+n:]
-	return Bound{By: string(rest[:size]), Descending: encoded[0]&flagDescending != 0, Decimal: encoded[0]&flagDecimal != 0, Last: rest[size:]}, true
+	return b, true
+}
+
+// cutText is the inverse of appendText. Nothing is left of what is malformed.
+func cutText(encoded []byte) (text string, rest []byte) {
+	size, n := binary.Uvarint(encoded)
+	if n <= 0 || size > uint64(len(encoded)-n) {
+		return "", nil
+	}
+	rest = encoded[n:]
+	return string(rest[:size]), rest[size:]
 }

@@ -47,7 +47,7 @@ func FromJSON(def *space.Definition, text []byte, at ...string) ([]byte, error) 
 	})
 }
 
-// conformDecimals is Conform for decimal fields.
+// conformDecimals is Conform for decimal fields and SQL types.
 func conformDecimals(def *space.Definition, op *space.Op) error {
 	for i := range op.Mutations {
 		if m := &op.Mutations[i]; m.Code == space.MutAddDecimal && !MutatesDecimal(def, m) {
@@ -56,7 +56,7 @@ func conformDecimals(def *space.Definition, op *space.Op) error {
 				"a decimal cannot be added to field %s, which is not declared as one", path)
 		}
 	}
-	if !def.HasDecimals() {
+	if !def.HasDecimals() && !def.HasSQLTypes() {
 		return nil
 	}
 	_, err := def.ConformDecimals(op)
@@ -105,9 +105,10 @@ func Explain(op *space.Op, err error) error {
 }
 
 // AtLevel returns the declarations that a grid at a level accepts: below space.LevelDecimal, decimals are of the
-// type any. It is for declarations that were derived rather than asked for, which must not keep a table from loading.
+// type any, and below space.LevelConstraints there are no SQL types.
+// It is for declarations that were derived rather than asked for, which must not keep a table from loading.
 func AtLevel(fields []space.Field, level space.Level) []space.Field {
-	fields = slices.Clone(fields)
+	fields = SQLAtLevel(fields, level)
 	for i, f := range fields {
 		if f.Type == predicate.Decimal && level < space.LevelDecimal {
 			fields[i] = space.Field{Path: f.Path}

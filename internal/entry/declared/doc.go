@@ -4,6 +4,6 @@
 // that names the field.
 //
 // This happens before an operation is sent, where the error can say all that. Partitions
-// keep what they are given, except that they convert decimals again. Entries
+// keep what they are given, except that they convert decimals and SQL types again. Entries
 // that are older than a declaration stay as they are.
 package declared

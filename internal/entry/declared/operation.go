@@ -14,7 +14,14 @@ import (
 // Conform makes a write, or the mutations of an operation, fit a definition. It replaces
 // slices of op and never writes into them. The error is a *space.Error of CodeInvalid.
 // What is malformed is left for the partition's leader to refuse.
-func Conform(def *space.Definition, op *space.Op) (err error) {
+func Conform(def *space.Definition, op *space.Op) error {
+	if def.HasSQLTypes() {
+		return conformSQL(def, op)
+	}
+	return conform(def, op)
+}
+
+func conform(def *space.Definition, op *space.Op) (err error) {
 	switch {
 	case def.Key == "" && def.Routing == "" && len(def.Fields) == 0:
 	case op.Code == space.OpWrite:

@@ -57,10 +57,10 @@ var clientSide = []string{
 // restrictions apply in addition to the order of layers. The first row that matches a package decides.
 var restrictions = []restriction{
 	// The pure core.
-	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal"}, stdOnly: true},
+	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
-		"grid/space/...", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
-		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
+		"grid/space/...", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
+		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},
 	{pkg: "internal/entry/structjson", only: []string{"grid/space", "internal/encoding/structure", "internal/encoding/msgp"}, stdOnly: true},

@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/encoding/yamlfile"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -89,10 +90,7 @@ func (s *spaceSpec) addIndex(ordered bool) func(string) error {
 }
 
 func (s *spaceSpec) addField(text string) error {
-	path, word := text, ""
-	if i := strings.LastIndexByte(text, ':'); i >= 0 {
-		path, word = text[:i], text[i+1:]
-	}
+	path, word := declared.CutField(text)
 	if word == "text" { // as in space create and import
 		word = "string"
 	}

@@ -1,0 +1,124 @@
+package declared
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+)
+
+// MaxDerivedSQLBytes is the room for the SQL types that are derived from a table. The rest of space.MaxExtraBytes
+// is left to limits, defaults and constraints.
+const MaxDerivedSQLBytes = 1536
+
+// longEnum replaces an enum whose labels do not fit. Its values can still be tested for equality.
+const longEnum = "unordered(enum)"
+
+// SQLField returns the declaration of a field with an SQL type, and false if a word names none.
+func SQLField(path, word string) (space.Field, bool) {
+	f := space.Field{Path: path, Type: predicate.String, SQL: word}
+	switch sqltype.Type(word).Kind() {
+	case sqltype.None, sqltype.Plain:
+		return space.Field{}, false
+	case sqltype.Time:
+		f.Type = predicate.Time
+	case sqltype.Date, sqltype.List, sqltype.Document:
+		f.Type = predicate.Any
+	}
+	return f, true
+}
+
+// CutField splits the declaration path:type. The labels of an enum may have colons too.
+func CutField(text string) (path, word string) {
+	end := len(text)
+	if i := strings.Index(text, ":enum("); i >= 0 {
+		end = i + 1
+	}
+	if i := strings.LastIndexByte(text[:end], ':'); i >= 0 {
+		return text[:i], text[i+1:]
+	}
+	return text, ""
+}
+
+// SQLAtLevel returns derived declarations without their SQL types if a grid at the level does not accept those.
+func SQLAtLevel(fields []space.Field, level space.Level) []space.Field {
+	fields = slices.Clone(fields)
+	for i := 0; level < space.LevelConstraints && i < len(fields); i++ {
+		fields[i].SQL = ""
+	}
+	return fields
+}
+
+// FitDerived shortens derived SQL types in place until they fit MaxDerivedSQLBytes.
+func FitDerived(fields []space.Field) {
+	const overhead = 3 // of a position and a length
+	for {
+		size := 0
+		for _, f := range fields {
+			if f.SQL != "" {
+				size += len(f.SQL) + overhead
+			}
+		}
+		if size <= MaxDerivedSQLBytes || !shorten(fields) {
+			return
+		}
+	}
+}
+
+// FitDefinition shortens the derived SQL types of a definition in place while they keep it from being valid.
+func FitDefinition(def *space.Definition) {
+	for def.Validate() != nil && shorten(def.Fields) {
+	}
+}
+
+// shorten gives up the labels of the longest enum, or else the last SQL type. It reports whether there was one.
+func shorten(fields []space.Field) bool {
+	longest, last := -1, -1
+	for i, f := range fields {
+		if f.SQL != "" {
+			last = i
+		}
+		if sqltype.Type(f.SQL).Element().Kind() == sqltype.Enum && len(f.SQL) > len(longEnum+"[]") && (longest < 0 || len(f.SQL) > len(fields[longest].SQL)) {
+			longest = i
+		}
+	}
+	switch {
+	case longest >= 0:
+		t := sqltype.Type(fields[longest].SQL)
+		fields[longest].SQL = longEnum + string(t[len(t.Element()):])
+	case last >= 0:
+		fields[last].SQL = ""
+	}
+	return last >= 0
+}
+
+// UndeclaredSQLTypes returns a warning if a space declares fields of its table without their SQL types, or "".
+func UndeclaredSQLTypes(def *space.Definition, table []space.Field) string {
+	var paths, flags []string
+	for _, f := range table {
+		if f.SQL != "" && slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path && has.SQL == "" }) {
+			paths = append(paths, f.Path)
+			flags = append(flags, "--field '"+strings.ReplaceAll(f.Path+":"+f.SQL, "'", `'\''`)+"'")
+		}
+	}
+	if paths == nil {
+		return ""
+	}
+	return fmt.Sprintf("space %s compares %s as stored, so filters, orders and extremes can differ from SQL; to declare the types of the columns: "+
+		"spacegrid space alter %[1]s %[3]s", def.Name, strings.Join(paths, ", "), strings.Join(flags, " "))
+}
+
+// conformSQL is Conform for a space with SQL types. Their values are converted first, so that the key is compared with
+// the stored form of its field. The sender converts op.Key itself, since that selects the partition.
+func conformSQL(def *space.Definition, op *space.Op) error {
+	key := op.Key
+	defer func() { op.Key = key }()
+	op.Key = def.StoredKey(key)
+	if _, err := def.ConformDecimals(op); err != nil {
+		return err
+	}
+	return conform(def, op)
+}
