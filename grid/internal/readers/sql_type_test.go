@@ -1,0 +1,29 @@
+package readers
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+)
+
+// A space gets no SQL type by an upgrade, and keeps one that an operator has chosen. Labels follow their table.
+func TestSQLTypesFollowOnlyWhereDeclared(t *testing.T) {
+	t.Parallel()
+	of := func(sql string) []space.Field { return []space.Field{{Path: "f", Type: predicate.String, SQL: sql}} }
+	for _, c := range []struct {
+		have, before, after string
+		want                []space.Field
+	}{
+		{have: "", before: "", after: "uuid"},
+		{have: "", before: "enum(a)", after: "enum(a|b)"},
+		{have: "char", before: "opaque(x)", after: "opaque(y)"},
+		{have: "enum(a)", before: "enum(a)", after: "enum(a|b)", want: of("enum(a|b)")},
+		{have: "enum(a)", before: "enum(a)", after: "", want: of("")},
+	} {
+		if got := alteration(&space.Definition{Fields: of(c.have)}, of(c.before), of(c.after)).AddFields; !slices.Equal(got, c.want) {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
