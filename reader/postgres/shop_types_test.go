@@ -47,7 +47,7 @@ var comparedColumns = []comparedColumn{
 		spellings: "'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'; '{a0eebc999c0b4ef8bb6d6bb9bd380a11}'; 'a0ee-bc99-9c0b-4ef8-bb6d-6bb9-bd38-0a11'",
 	},
 	{typ: "size", rows: `'medium'; 'high'; 'low'; 'a|b\'; null`, spellings: `'low'; 'medium'; 'high'; 'a|b\'`},
-	{typ: "ticket", rows: "'high'; 'low'; 'medium'", spellings: "'medium'"},
+	{typ: "birthday", rows: "'2026-03-05'; '2026-10-01'; null", spellings: "'2026-3-5'"},
 	{typ: "country", rows: "'c 9'; 'c 10'; null", spellings: "'c 9'", refuses: refusesOrder},
 	{typ: "jsonb", rows: `'true'; '{"a": 1}'; 'false'`, spellings: `'true'`, refuses: "= <> " + refusesOrder},
 	{typ: "integer[]", rows: "'{1,2}'; '{1,NULL}'; '{10}'", spellings: "[1,2]; [10]", refuses: refusesOrder},
@@ -66,7 +66,7 @@ var comparedColumns = []comparedColumn{
 	{typ: "point", rows: "'(1,2)'; null; null", spellings: "'(1,2)'", refuses: refusesAll},
 }
 
-const comparedTypes = `CREATE EXTENSION citext; CREATE TYPE size AS ENUM ('low', 'a|b\', 'medium', 'high'); CREATE DOMAIN ticket AS size;
+const comparedTypes = `CREATE EXTENSION citext; CREATE TYPE size AS ENUM ('low', 'a|b\', 'medium', 'high'); CREATE DOMAIN birthday AS date;
 	DO $$ BEGIN EXECUTE 'CREATE TYPE country AS ENUM (' || (SELECT string_agg(quote_literal('c ' || n), ',') FROM generate_series(1, 900) n) || ')'; END $$;`
 
 // Filters, orders and extremes agree with PostgreSQL, or are refused with the name of the type.
@@ -204,7 +204,7 @@ func TestTypesOfAnOwnedTable(t *testing.T) {
 		'2026-12-31 23:59:59.5'::timestamp(0), '1999-01-01 00:00:00.25'::timestamp(1), 'R ', '{low}') FROM visits`, "t")
 	_, body = s.http("GET", "visits/entries/"+upperUUID, "")
 	s.mentions(body, lowerUUID, `"2026-03-05"`, `"24:00:00"`, "2027-01-01T00:00:00Z", "1999-01-01T00:00:00.2Z", `"R"`)
-	s.mentions(fmt.Sprint(s.redis.Do(s.bounded(), "SPACE.CHANGE", "visits", "KEY", upperUUID, "SET", "clock", `"9:00"`).Val()), `"09:00:00"`)
+	s.mentions(fmt.Sprint(s.redis.Do(s.bounded(), "SPACE.CHANGE", "visits", "KEY", upperUUID, "SET", "clock", "9:00").Result()), `"09:00:00"`)
 	for value, reason := range map[string]string{
 		`{"size":"payed"}`: "enum(low|high)", `{"sizes":["x"]}`: "none of the labels", `{"day":"2026-02-30"}`: "date", `{"clock":"25:00"}`: "timeofday(0)",
 		`{"day":{"$time":"2026-03-05T10:00:00Z"}}`: "midnight",
