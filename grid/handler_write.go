@@ -77,9 +77,11 @@ func blamed(ops []space.Op, err error) int {
 
 func (h writeHandler) apply(tx *Tx, o *space.Op) (space.Result, error) {
 	def, known := h.state().SpaceByID(o.Space)
-	switch {
-	case !known:
+	if !known {
 		return space.Result{}, fmt.Errorf("%w: this member has not heard of space %d", ErrUnavailable, o.Space)
+	}
+	o.Key = def.StoredKey(o.Key)
+	switch {
 	case !checked.Supports(o):
 		return space.Result{}, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("operation %d in a checked write", o.Code)}
 	case o.Code == space.OpWrite && o.Mode == space.ModeUpsert && o.Flags == 0 && o.Match == 0 && len(o.Template)+len(o.Predicate) == 0:

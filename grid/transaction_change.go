@@ -42,6 +42,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 
 // mutate applies an OpChange. The entry gets the given lease if renews is set.
 func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, renews bool) (Entry, error) {
+	op.Key = def.StoredKey(op.Key)
 	e, err := tx.read(def.Name, op.Key, false)
 	creates := errors.Is(err, ErrNotFound) && op.Flags&space.FlagCreate != 0 && op.Predicate == nil
 	switch {

@@ -130,6 +130,7 @@ func (tx checkedTx) Definition(name string) (*space.Definition, error) {
 }
 
 func (tx checkedTx) Read(def *space.Definition, key []byte) (constraint.Entry, error) {
+	key = def.StoredKey(key)
 	if _, err := tx.read(def.Name, key, false); err != nil && !errors.Is(err, ErrNotFound) {
 		return constraint.Entry{}, err
 	}

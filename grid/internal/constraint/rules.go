@@ -46,7 +46,7 @@ func conditionsOf(def *space.Definition) *conditions {
 func (c *conditions) fit(def *space.Definition) bool {
 	return slices.EqualFunc(c.of.Constraints, def.Constraints, func(a, b space.Constraint) bool {
 		return a.Name == b.Name && a.Kind == b.Kind && a.Condition == b.Condition && a.Length == b.Length && slices.Equal(a.Fields, b.Fields)
-	}) && slices.EqualFunc(c.of.Fields, def.Fields, func(a, b space.Field) bool { return a.Path == b.Path && a.Type == b.Type })
+	}) && slices.Equal(c.of.Fields, def.Fields)
 }
 
 // CheckEntry returns the error for the first constraint about one entry that the given fields break, or nil.
