@@ -54,6 +54,10 @@ type Entry = typed.Entry
 // [Key] accepts. The stored key is "{Routing}Key", or just Key if that already contains a {tag}.
 type RoutedKey = typed.RoutedKey
 
+// Keys is a key of several fields: their values in the order of the struct, as in Keys{1, 20, 3}. It is stored as their
+// texts, separated by colons; a backslash escapes a colon or a backslash. A [Space] converts each value to its field's type.
+type Keys = typed.Keys
+
 // Filter selects entries. It is a [Template], a condition from [Where], or both combined with the
 // condition's method And. A nil Filter matches all entries.
 type Filter = typed.Filter

@@ -53,7 +53,7 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 	if err := s.checkOpen(); err != nil {
 		return Changed[T]{}, err
 	}
-	e, err := s.g.change(ctx, &s.def, key, s.codec.KeyField, s.checked(parts))
+	e, err := s.g.change(ctx, &s.def, s.keyArgument(key), s.codec.KeyField, s.checked(parts))
 	if err != nil {
 		return Changed[T]{}, err
 	}

@@ -26,7 +26,7 @@ func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T]
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
-	c, err := s.g.Claim(ctx, s.def.Name, key, o)
+	c, err := s.g.Claim(ctx, s.def.Name, s.keyArgument(key), o)
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func (e *Eventual[T]) Change(ctx context.Context, key any, parts ...ChangePart) 
 		return err
 	}
 	s := v.space
-	_, err := s.g.change(ctx, &s.def, key, s.codec.KeyField, s.checked(parts))
+	_, err := s.g.change(ctx, &s.def, s.keyArgument(key), s.codec.KeyField, s.checked(parts))
 	return err
 }
 

@@ -3,6 +3,7 @@ package grid
 import (
 	"context"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -16,29 +17,29 @@ import (
 // may use, the sequence is behind the rows, or the grid is below level 15. In a secured grid it takes the right write on
 // the whole space.
 func (g *Grid) NextIDs(ctx context.Context, spaceName string, n int) ([]int64, error) {
-	return g.nextIDs(ctx, spaceName, n, nil)
+	return g.handle.NextIDs(ctx, g.localMember(), spaceName, n, nil)
 }
 
-func (g *Grid) nextIDs(ctx context.Context, spaceName string, n int, near *space.PartitionID) ([]int64, error) {
-	var self MemberID
-	if g.node != nil {
-		self = g.node.Name()
+// localMember returns the member in this process, or "".
+func (g *Grid) localMember() MemberID {
+	if g.node == nil {
+		return ""
 	}
-	return g.handle.NextIDs(ctx, self, spaceName, n, near)
+	return g.node.Name()
 }
 
-// NextID returns an id for a new entry. It blocks and fails as [Grid.NextIDs] does.
-func (s *Space[T]) NextID(ctx context.Context) (int64, error) { return s.nextID(ctx, nil) }
-
-func (s *Space[T]) nextID(ctx context.Context, near *space.PartitionID) (int64, error) {
+// NextID returns an id for a new entry. It blocks and fails as [Grid.NextIDs] does. If T's key has the tag option
+// auto, it also works in a space without a table, from level 23 on: the ids then come from a replicated counter, start at 1
+// and are never given twice.
+func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
-	ids, err := s.g.nextIDs(ctx, s.def.Name, 1, near)
-	if err != nil {
-		return 0, err
-	}
-	return ids[0], nil
+	return s.nextID(ctx, nil, typed.IDWish{Counter: s.codec.Counts(s.current())})
+}
+
+func (s *Space[T]) nextID(ctx context.Context, near *space.PartitionID, wish typed.IDWish) (int64, error) {
+	return s.g.handle.NextID(ctx, s.g.localMember(), s.def.Name, near, wish)
 }
 
 // NextID is [Space.NextID] in a transaction or a handler. The id is not part of the transaction: an attempt that
@@ -48,12 +49,16 @@ func (v TxSpace[T]) NextID() (int64, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return 0, err
 	}
+	return v.nextID(typed.IDWish{Counter: v.s.codec.Counts(v.s.current())})
+}
+
+func (v TxSpace[T]) nextID(wish typed.IDWish) (int64, error) {
 	ctx := v.tx.ctx
 	if v.tx.source.asGrid() == nil {
 		ctx = access.With(ctx, nil) // a handler has the member's rights
 	}
 	if state, home := v.tx.home(); state != nil {
-		return v.s.nextID(ctx, &home)
+		return v.s.nextID(ctx, &home, wish)
 	}
-	return v.s.nextID(ctx, nil)
+	return v.s.nextID(ctx, nil, wish)
 }

@@ -17,7 +17,7 @@ import (
 // concurrent use. Its methods block until the outcome is known or the context ends.
 //
 // Pass keys as the key field's type: a string, []byte, an integer or a type like a UUID. In a space
-// with a routing field, pass a [RoutedKey].
+// with a routing field, pass a [RoutedKey]. For a key of several fields, pass [Keys]. A T with its key fields set is a key too.
 type Space[T any] struct {
 	g     *Grid
 	def   space.Definition
@@ -49,8 +49,11 @@ func IfPresent() WriteOption { return func(o *space.Op) { o.Mode = space.ModeUpd
 func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v } }
 
 // Write stores a value under its key and returns the new version. It replaces the whole entry; use
-// [Space.Update] to keep the fields that T does not have.
+// [Space.Update] to keep the fields that T does not have. A zero key is drawn as by [Space.Insert], which also tells it.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
+	if s.g != nil && s.codec.Draws(s.current(), &v, options) {
+		return s.writeDrawn(ctx, &v, options)
+	}
 	e, err := s.entry(&v, nil)
 	if err != nil {
 		return 0, err
@@ -92,7 +95,7 @@ func (s *Space[T]) read(ctx context.Context, key any, run func(context.Context, 
 
 // readInto fills v from the entry under a key, and returns that entry.
 func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v *T) (space.Entry, error) {
-	k, err := Key(key)
+	k, err := s.key(key)
 	if err := cmp.Or(s.checkOpen(), err); err != nil {
 		return space.Entry{}, err
 	}
@@ -112,7 +115,7 @@ func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Conte
 
 // Delete removes the entry under a key and reports whether there was one.
 func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
-	k, err := Key(key)
+	k, err := s.key(key)
 	if err != nil {
 		return false, err
 	}

@@ -59,3 +59,9 @@ func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) e
 	}
 	return h.Claim.Nack(ctx, o, parts...)
 }
+
+// keyArgument resolves a key that is given as a T or as Keys.
+func (s *Space[T]) keyArgument(key any) any { return s.codec.KeyArgument(&s.def, key) }
+
+// key is [Key] for this space.
+func (s *Space[T]) key(key any) ([]byte, error) { return Key(s.keyArgument(key)) }

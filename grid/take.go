@@ -76,7 +76,7 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T
 	for _, o := range options {
 		o(&op)
 	}
-	e, err := s.g.handle.TakeKey(ctx, op, key)
+	e, err := s.g.handle.TakeKey(ctx, op, s.keyArgument(key))
 	if err != nil {
 		var none T
 		return none, err

@@ -94,7 +94,7 @@ func (v TxSpace[T]) Reschedule(key any, at time.Time, parts ...ChangePart) error
 		if len(parts) == 0 {
 			return nil
 		}
-		_, err := v.tx.change(v.s.def.Name, key, v.s.codec.KeyField, v.s.checked(parts))
+		_, err := v.tx.change(v.s.def.Name, v.s.keyArgument(key), v.s.codec.KeyField, v.s.checked(parts))
 		return err
 	})
 }
@@ -103,7 +103,7 @@ func (v TxSpace[T]) jobKey(key any) ([]byte, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return nil, err
 	}
-	return Key(key)
+	return v.s.key(key)
 }
 
 // reschedule implements Reschedule. The job is an ordinary entry of the transaction while change runs.

@@ -21,7 +21,7 @@ func (v TxSpace[T]) Read(key any) (value T, err error) {
 	if err := v.s.checkOpen(); err != nil {
 		return value, err
 	}
-	k, err := Key(key)
+	k, err := v.s.key(key)
 	if err != nil {
 		return value, err
 	}
@@ -32,7 +32,7 @@ func (v TxSpace[T]) Read(key any) (value T, err error) {
 // Take removes the entry under a key and returns its value, or ErrNotFound. An entry that does not
 // decode into T is not removed, and the transaction may continue after the error.
 func (v TxSpace[T]) Take(key any) (T, error) {
-	k, err := Key(key)
+	k, err := v.s.key(key)
 	if err != nil {
 		var none T
 		return none, err
@@ -46,7 +46,7 @@ func (v TxSpace[T]) Take(key any) (T, error) {
 
 // Write writes a value under its key. If the transaction has read that entry, by key or by filter,
 // stored fields that T does not have are preserved, and so are null fields that are still zero.
-// To drop them, delete the entry first. The lease restarts, as with [Space.Write].
+// To drop them, delete the entry first. The lease restarts and a zero key is drawn, as with [Space.Write].
 func (v TxSpace[T]) Write(value T) error { return v.WriteWith(value) }
 
 // WriteWith is Write with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
@@ -55,7 +55,14 @@ func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
 	if err := v.s.checkOpen(); err != nil {
 		return err
 	}
-	e, err := v.s.codec.Encode(&v.s.def, &value)
+	if v.draws(&value) {
+		return v.writeDrawn(&value, options, false)
+	}
+	return v.write(&value, options)
+}
+
+func (v TxSpace[T]) write(value *T, options []WriteOption) error {
+	e, err := v.s.codec.Encode(&v.s.def, value)
 	if err != nil {
 		return err
 	}
@@ -146,7 +153,7 @@ func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return *new(T), err
 	}
-	return v.decoded(v.tx.change(v.s.def.Name, key, v.s.codec.KeyField, v.s.checked(parts)))
+	return v.decoded(v.tx.change(v.s.def.Name, v.s.keyArgument(key), v.s.codec.KeyField, v.s.checked(parts)))
 }
 
 // Delete removes the entry under a key and reports whether there was one.
@@ -154,7 +161,7 @@ func (v TxSpace[T]) Delete(key any) (bool, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return false, err
 	}
-	k, err := Key(key)
+	k, err := v.s.key(key)
 	if err != nil {
 		return false, err
 	}

@@ -1,10 +1,8 @@
 package grid
 
 import (
-	"crypto/rand"
-	"encoding/hex"
-
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -15,7 +13,7 @@ import (
 func (tx *Tx) NewUUID() string {
 	state, home := tx.home()
 	for {
-		id := drawUUID()
+		id := handle.DrawUUID()
 		if state == nil || state.Table[space.PartitionOf(id[:], len(state.Table))] == state.Table[home] {
 			return string(id[:])
 		}
@@ -41,16 +39,4 @@ func (tx *Tx) home() (*control.State, space.PartitionID) {
 		return state, tx.order[0].partition
 	}
 	return nil, 0
-}
-
-// drawUUID returns the text of a UUID of version 4 (RFC 9562).
-func drawUUID() (text [36]byte) {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	out := hex.AppendEncode(text[:0], b[:4])
-	for _, part := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
-		out = hex.AppendEncode(append(out, '-'), part)
-	}
-	return text
 }

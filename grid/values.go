@@ -41,7 +41,7 @@ func Unmarshal(b []byte, v any) error { return gocodec.Unmarshal(b, v) }
 // booleans, integers, floats, strings, []byte, time.Time, and []any or map[string]any of these.
 func FieldsOf(fields map[string]any) ([]byte, error) { return typed.FieldsOf(fields) }
 
-// Key encodes a value as a key. It accepts a string, []byte, an integer, a RoutedKey, or an array
+// Key encodes a value as a key. It accepts a string, []byte, an integer, a RoutedKey, Keys, or an array
 // or struct that has MarshalText and UnmarshalText, such as a UUID. Other types, including times,
 // are ErrInvalid.
 func Key(key any) ([]byte, error) { return typed.Key(key) }

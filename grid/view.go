@@ -117,7 +117,10 @@ func (v *View[T]) Read(ctx context.Context, key any) (T, error) {
 // ReadVersion is Read with the entry's version, which can be used with [IfVersion].
 func (v *View[T]) ReadVersion(ctx context.Context, key any) (value T, version Version, err error) {
 	v = v.now()
-	k, err := Key(key)
+	if v.space == nil {
+		return value, 0, v.checkOpen()
+	}
+	k, err := v.space.key(key)
 	if err != nil {
 		return value, 0, err
 	}
@@ -267,7 +270,7 @@ func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx, v.now()} }
 //
 // A handler's transaction covers one partition. To read other keys there, use [View.Read].
 func (t TxView[T]) Read(key any) (value T, err error) {
-	k, err := Key(key)
+	k, err := t.v.space.key(key)
 	if err != nil {
 		return value, err
 	}

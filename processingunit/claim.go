@@ -76,7 +76,7 @@ func prepareJobs(ctx context.Context, g *grid.Grid, name string, attempts int) e
 	}
 	a := grid.Alteration{MaxAttempts: &attempts}
 	if def.DeadLetter == 0 {
-		dead := space.Definition{Name: name + "-dead", Shape: def.Shape, Key: def.Key, Routing: def.Routing, Group: def.Group}
+		dead := space.Definition{Name: name + "-dead", Shape: def.Shape, Key: def.Key, KeyFields: def.KeyFields, Routing: def.Routing, Group: def.Group}
 		if _, err := g.CreateSpace(ctx, dead); err != nil && !errors.Is(err, grid.ErrSpaceConflict) {
 			return err
 		}

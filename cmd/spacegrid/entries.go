@@ -179,6 +179,9 @@ func findKey(ctx context.Context, g *grid.Grid, def *space.Definition, op *space
 
 // keyFrom takes an entry's key from the key field of its space.
 func keyFrom(def *space.Definition, value []byte, kind grid.Kind) ([]byte, error) {
+	if len(def.KeyFields) > 0 {
+		return declared.KeyFromFields(def, value)
+	}
 	if def.Key == "" {
 		return nil, cli.Usagef("space %q has no key field: give a KEY", def.Name)
 	}

@@ -317,19 +317,13 @@ func spaceWrite(cs *connState, c Command) {
 		spaceWriteWithID(cs, &def, op)
 		return
 	}
-	if a.key == nil && def.Key != "" && a.kind == space.KindFields {
-		if field, ok := msgp.Field(a.value, def.Key); ok {
-			key, err := grid.KeyOf(field)
-			if err == nil {
-				key = declared.Route(&def, key, a.value)
-				err = checkKey(key)
-			}
-			if err != nil {
-				cs.fail(err)
-				return
-			}
-			a.key = key
+	if a.key == nil && a.kind == space.KindFields {
+		key, err := keyInFields(&def, a.value)
+		if err != nil {
+			cs.fail(err)
+			return
 		}
+		a.key = key
 	}
 	if a.key == nil {
 		cs.error("ERR no KEY is given, and the value has no key field")
@@ -507,4 +501,21 @@ func spaceCount(cs *connState, c Command) {
 		return
 	}
 	cs.out.Int(r.Rows[0].Values[0].(int64))
+}
+
+// keyInFields returns the key that the key fields of a value spell, or nil if the space or the value has no key field.
+func keyInFields(def *space.Definition, value []byte) (key []byte, err error) {
+	switch field, ok := msgp.Field(value, def.Key); {
+	case len(def.KeyFields) > 0:
+		key, err = declared.KeyFromFields(def, value)
+	case def.Key == "" || !ok:
+		return nil, nil
+	default:
+		key, err = grid.KeyOf(field)
+		key = declared.Route(def, key, value)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return key, checkKey(key)
 }

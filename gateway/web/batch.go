@@ -106,6 +106,10 @@ func keyedFields(def *space.Definition, write space.Op, text []byte) (key, value
 	if write.Value = value; declared.NeedsID(def, &write) {
 		return nil, value, nil
 	}
+	if len(def.KeyFields) > 0 {
+		key, err = declared.KeyFromFields(def, value)
+		return key, value, err
+	}
 	if def.Key == "" {
 		return declared.Route(def, []byte(rand.Text()), value), value, nil
 	}
@@ -133,7 +137,7 @@ type writeResult struct {
 }
 
 func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op) error {
-	key, res, err := s.execute(r, op, op.Kind == space.KindBytes || def.Key == "")
+	key, res, err := s.execute(r, op, op.Kind == space.KindBytes || def.KeyNames() == nil)
 	if err != nil {
 		return err
 	}

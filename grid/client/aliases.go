@@ -14,6 +14,7 @@ type (
 	Entry       = typed.Entry
 	Version     = typed.Version
 	RoutedKey   = typed.RoutedKey
+	Keys        = typed.Keys
 	Filter      = typed.Filter
 	Template    = typed.Template
 	Condition   = typed.Condition

@@ -13,7 +13,8 @@ import (
 // concurrent use. Its methods block until the outcome is known or the context ends (10 seconds if it has
 // no deadline).
 //
-// Pass keys as the key field's type. In a space with a routing field, pass a [RoutedKey].
+// Pass keys as the key field's type. In a space with a routing field, pass a [RoutedKey]. For a key of several
+// fields, pass [Keys]. A T with its key fields set is a key too.
 type Space[T any] struct {
 	g     *Grid
 	def   *space.Definition
@@ -43,8 +44,11 @@ func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOpti
 }
 
 // Write stores a value under its key and returns the new version. It replaces the whole entry; use
-// [Space.Update] to keep the fields that T does not have.
+// [Space.Update] to keep the fields that T does not have. A zero key is drawn as by [Space.Insert], which also tells it.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
+	if s.codec.Draws(s.g.current(s.def.ID), &v, options) {
+		return s.writeDrawn(ctx, &v, options)
+	}
 	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v, nil)
 	if err != nil {
 		return 0, err
@@ -70,7 +74,7 @@ func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error)
 }
 
 func (s *Space[T]) read(ctx context.Context, key any) (v T, e space.Entry, err error) {
-	k, err := Key(key)
+	k, err := Key(s.codec.KeyArgument(s.def, key))
 	if err == nil {
 		e, err = s.g.get(ctx, s.def.ID, k)
 	}
@@ -122,7 +126,7 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 // decode into T, the error is an [*UnfitError].
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
 	parts, lease, renews := typed.CutRenewal(s.codec.Checked(s.g.current(s.def.ID), parts, nil))
-	op, err := typed.KeyedChangeOp(s.def, key, s.codec.KeyField, parts)
+	op, err := typed.KeyedChangeOp(s.def, s.codec.KeyArgument(s.def, key), s.codec.KeyField, parts)
 	if err != nil {
 		return Changed[T]{}, err
 	}
@@ -155,7 +159,7 @@ func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts .
 // Renew gives the entry under a key a new lease, counted from now: a duration, Forever, or 0 for the
 // space's default. It returns the new version, or ErrNotFound.
 func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, options ...WriteOption) (Version, error) {
-	k, err := Key(key)
+	k, err := Key(s.codec.KeyArgument(s.def, key))
 	if err != nil {
 		return 0, err
 	}
@@ -165,7 +169,7 @@ func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, opti
 
 // Delete removes the entry under a key and reports whether there was one.
 func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
-	k, err := Key(key)
+	k, err := Key(s.codec.KeyArgument(s.def, key))
 	if err != nil {
 		return false, err
 	}
@@ -184,7 +188,7 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (v
 	for _, o := range options {
 		o(&op)
 	}
-	e, err := s.g.handle.TakeKey(ctx, op, key)
+	e, err := s.g.handle.TakeKey(ctx, op, s.codec.KeyArgument(s.def, key))
 	if err != nil {
 		return v, err
 	}

@@ -98,7 +98,7 @@ func (db *database) sequenceOf(ctx context.Context, c *tableConfig, key []string
 	}
 	switch {
 	case len(key) != 1, errors.Is(err, pgx.ErrNoRows):
-		return nil, fmt.Errorf("%w: %s has no sequence for its key; give the entry a key", source.ErrNoIDs, c.Table)
+		return nil, &source.NoSequenceError{Table: c.Table}
 	case err != nil:
 		return nil, fmt.Errorf("find the sequence of %s: %w", c.Table, err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -32,6 +33,7 @@ type IDRequest struct {
 	Near *space.PartitionID `json:"near,omitempty"`
 	// Block says that a member asks, to fill its block for that group.
 	Block bool `json:"block,omitempty"`
+	typed.IDWish
 }
 
 // NextIDs implements grid.Grid.NextIDs. self is the member in this process, or empty, and near is IDRequest.Near.
@@ -51,6 +53,26 @@ func (h *Handle) NextIDs(ctx context.Context, self control.MemberID, spaceName s
 		ids = append(ids, more...)
 	}
 	return ids, nil
+}
+
+// NextID is NextIDs for one id of a typed space.
+func (h *Handle) NextID(ctx context.Context, self control.MemberID, spaceName string, near *space.PartitionID, wish typed.IDWish) (int64, error) {
+	level, feature := space.LevelOrdered, "drawing ids from a table's sequence"
+	if wish.Counter {
+		level, feature = space.LevelConstraints, "drawing ids for a space without a table"
+	}
+	var ids []int64
+	err := h.NeedLevel(ctx, level, feature)
+	if err == nil {
+		ids, err = AskForIDs(ctx, h.Router, self, IDRequest{Do: DoIDs, Space: spaceName, Count: 1, Near: near, IDWish: wish})
+	}
+	switch {
+	case err == nil:
+		return ids[0], nil
+	case wish.IfSequence && errors.Is(err, space.ErrInvalid) && h.Router.State().Level < space.LevelConstraints:
+		return 0, nil // earlier members do not say whether the table has a sequence
+	}
+	return 0, err
 }
 
 // AskForIDs asks the members in turn until one answers, beginning with self. Asking again is safe: a lost answer only leaves a gap.

@@ -34,16 +34,13 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	wanted.Lease, wanted.MemoryLimit, wanted.Evict = o.Lease, o.MemoryLimit, o.Evict
 	def, err := h.Describe(ctx, name)
 	if errors.Is(err, space.ErrNoSpace) {
-		if err := c.Plan.Storable(); err != nil {
-			return nil, err
-		}
 		wanted.Mode = mode
-		def, err = h.CreateSpace(ctx, wanted)
-		if errors.Is(err, control.ErrSpaceConflict) { // created concurrently
-			def, err = h.Describe(ctx, name)
-		}
+		def, err = h.createFor(ctx, c, &wanted)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := checkKeyFields(c, &def); err != nil {
 		return nil, err
 	}
 	missing, err := missingIndexes(c, &def, &wanted)
@@ -64,12 +61,29 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	if o.Lease != 0 && o.Lease != def.Lease {
 		alter.Lease = &o.Lease
 	}
-	if len(missing) > 0 || len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Evict != nil || alter.Lease != nil {
+	if len(missing)+len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Evict != nil || alter.Lease != nil {
 		if def, err = h.AlterSpace(ctx, name, alter); err != nil {
 			return nil, err
 		}
 	}
 	return &def, nil
+}
+
+// createFor creates a space for a layout, or returns the one that was created concurrently.
+func (h *Handle) createFor(ctx context.Context, l *typed.Layout, wanted *space.Definition) (space.Definition, error) {
+	if err := l.Plan.Storable(); err != nil {
+		return space.Definition{}, err
+	}
+	if wanted.Level() >= space.LevelConstraints {
+		if err := h.NeedLevel(ctx, space.LevelConstraints, "a constraint or a key of several fields"); err != nil {
+			return space.Definition{}, err
+		}
+	}
+	def, err := h.CreateSpace(ctx, *wanted)
+	if errors.Is(err, control.ErrSpaceConflict) {
+		return h.Describe(ctx, wanted.Name)
+	}
+	return def, err
 }
 
 // missingFields returns the declarations that an existing space lacks. A decimal replaces the type any, but no

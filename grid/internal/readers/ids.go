@@ -30,6 +30,9 @@ func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) 
 		return nil, noIDs(fmt.Sprintf("a request asks for 1 to %d ids", handle.MaxIDsPerRequest))
 	}
 	def, reader := m.ownerOf(q.Space)
+	if q.Counter && (def == nil || def.Source.Number == 0) {
+		return m.countIDs(ctx, &q)
+	}
 	if reader == nil {
 		if err := m.router.Agree(ctx); err != nil {
 			return nil, err
@@ -51,7 +54,9 @@ func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) 
 	ids, err := m.ids.take(ctx, from, wishOf(m.router.State(), &q), func(ctx context.Context, n int) ([]int64, error) {
 		return m.drawIDs(ctx, reader, def, n)
 	})
-	switch {
+	switch _, none := errors.AsType[*source.NoSequenceError](err); {
+	case none && q.IfSequence:
+		return make([]int64, q.Count), nil
 	case errors.Is(err, source.ErrNoIDs):
 		return nil, noIDs(err.Error())
 	case err != nil: // it may name hosts and roles, so it goes only to the log
@@ -89,7 +94,7 @@ func (m *Manager) drawIDs(ctx context.Context, reader *cluster.Reader, def *spac
 	sequencer, ok := db.Source.(source.Sequencer)
 	table := slices.IndexFunc(db.tables, func(t source.Table) bool { return t.Space == def.Name })
 	if !ok || table < 0 {
-		return nil, fmt.Errorf("%w: space %q has no sequence; give the entry a key", source.ErrNoIDs, def.Name)
+		return nil, &source.NoSequenceError{Table: fmt.Sprintf("space %q", def.Name)}
 	}
 	reserve := newIDReserve()
 	if from, ok := sequencer.(source.Reserver); ok && m.router.State().Level >= space.LevelSharedTables {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -50,23 +51,39 @@ func KeyedChangeOp(def *space.Definition, key any, field func(key any) (any, err
 		return space.Op{}, err
 	}
 	op.Key = k
-	if def.Key != "" && op.Flags&space.FlagCreate != 0 {
-		first := space.Mutation{Code: space.MutDefault, Field: def.Key}
-		v, err := field(ownKey(def, key))
-		if err == nil {
-			first.Arg, err = valueOf(v)
-		}
-		if err != nil {
-			return space.Op{}, err
-		}
-		op.Mutations = append([]space.Mutation{first}, op.Mutations...)
+	if op.Flags&space.FlagCreate == 0 {
+		return op, nil
 	}
+	first, err := keyMutations(def, key, field)
+	if err != nil {
+		return space.Op{}, err
+	}
+	op.Mutations = append(first, op.Mutations...)
 	return op, nil
+}
+
+// keyMutations returns the mutations that give a new entry its key fields, with the types that field knows.
+func keyMutations(def *space.Definition, key any, field func(key any) (any, error)) ([]space.Mutation, error) {
+	v, err := field(ownKey(def, key))
+	if defaults, composite := v.(keyDefaults); composite {
+		return defaults, err
+	}
+	if def.Key == "" {
+		return nil, nil
+	}
+	first := space.Mutation{Code: space.MutDefault, Field: def.Key}
+	if err == nil {
+		first.Arg, err = valueOf(v)
+	}
+	return []space.Mutation{first}, err
 }
 
 // UntypedKeyField returns the key field's value for an entry without a Go type: the key as given, with
 // bytes converted to a string if they are valid UTF-8.
 func UntypedKeyField(key any) (any, error) {
+	if values, ok := key.(Keys); ok && len(values) == 1 {
+		key = values[0]
+	}
 	if b, ok := key.([]byte); ok && utf8.Valid(b) {
 		return string(b), nil
 	}
@@ -82,7 +99,7 @@ func ownKey(def *space.Definition, key any) any {
 	switch k := key.(type) {
 	case RoutedKey:
 		return k.Key
-	case string, []byte:
+	case string, []byte, spelledKey:
 		if b, err := Key(k); err == nil && def.Routing != "" {
 			return unrouted(b)
 		}
@@ -90,11 +107,14 @@ func ownKey(def *space.Definition, key any) any {
 	return key
 }
 
-// KeyField returns the value of T's key field for a key.
+// KeyField returns the value of T's key field for a key, or the keyDefaults for a composite one.
 func (c *Codec[T]) KeyField(given any) (any, error) {
 	key, err := Key(given)
 	if err != nil {
 		return nil, err
+	}
+	if c.composite() {
+		return c.defaultsOf(key)
 	}
 	if c.routing >= 0 {
 		key = unrouted(key)
@@ -162,11 +182,8 @@ func ChangeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (spa
 		return space.Op{}, &space.Error{Code: space.CodeInvalid, Detail: "a change that changes nothing", Hint: "add a Set, an Add or another mutation"}
 	}
 	for i := range op.Mutations {
-		if def.Key != "" && op.Mutations[i].Field == def.Key {
-			return space.Op{}, &space.Error{
-				Code: space.CodeInvalid, Detail: fmt.Sprintf("%q holds the entry's key, which does not change", def.Key),
-				Hint: "take the entry and write it under its new key",
-			}
+		if field := op.Mutations[i].Field; def.Key != "" && field == def.Key || slices.Contains(def.KeyFields, field) {
+			return space.Op{}, errKeyChanges(field)
 		}
 	}
 	if op.Mode != space.ModeUpsert || op.Flags&space.FlagKeepLease != 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/compositekey"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
@@ -25,8 +26,17 @@ func NewCodec[T any]() (Codec[T], error) {
 	return Codec[T]{l}, err
 }
 
-// KeyOf returns the entry key of a value: the text of its key field, prefixed with {routing value}
-// if T has a routing field and the key has no {tag} of its own.
+// entryKey returns the key of v, whose encoding is value.
+func (c *Codec[T]) entryKey(def *space.Definition, v *T, value []byte) ([]byte, error) {
+	if !c.composite() {
+		return declared.Route(def, c.KeyOf(v), value), nil
+	}
+	key, err := c.spell(def, value)
+	return declared.Route(def, key, value), err
+}
+
+// KeyOf returns the entry key of a value, unless that is composite: the text of its key field, prefixed with
+// {routing value} if T has a routing field and the key has no {tag} of its own.
 func (c *Codec[T]) KeyOf(v *T) []byte {
 	f := reflect.ValueOf(v).Elem()
 	key := keyOf(f.Field(c.key))
@@ -72,8 +82,12 @@ func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
 	if err != nil {
 		return Entry{}, err
 	}
+	key, err := c.entryKey(def, v, value)
+	if err != nil {
+		return Entry{}, err
+	}
 	lease, err := c.LeaseOf(v)
-	return Entry{Key: declared.Route(def, c.KeyOf(v), value), Value: value, Kind: space.KindFields, Lease: lease}, err
+	return Entry{Key: key, Value: value, Kind: space.KindFields, Lease: lease}, err
 }
 
 // Finish merges an encoded value with the stored fields that it was read from, unless those are nil. It then
@@ -128,8 +142,8 @@ func (c *Codec[T]) inEntry(e space.Entry, err error) error {
 	if err == nil {
 		return nil
 	}
-	if field, ok := msgp.Field(e.Value, c.keyName); ok && e.Key == nil {
-		e.Key, _ = KeyOf(field)
+	if e.Key == nil {
+		e.Key, _ = compositekey.Of(e.Value, c.keyParts)
 	}
 	cause, ok := errors.AsType[*space.Error](err)
 	if !ok || e.Key == nil {
@@ -143,7 +157,7 @@ func (c *Codec[T]) inEntry(e space.Entry, err error) error {
 func (c *Codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
 	field, _ := msgp.Field(fields, c.keyName)
 	text, _, err := msgp.ReadString(field)
-	if err != nil {
+	if err != nil || c.composite() {
 		return nil, false
 	}
 	key, err := c.KeyField(unrouted(text))

@@ -46,6 +46,9 @@ func (c *checkedParts) amend(op *space.Op) error {
 
 func (c *checkedParts) mutate(op *space.Op, m Mutation) error {
 	known := true
+	if m.err == nil && c.layout.composite() && c.layout.isKeyField(m.m.Field) { // the space may not know its key fields
+		return errKeyChanges(m.m.Field)
+	}
 	m, decimal := m.forDecimal(c.current)
 	if m.err == nil && !decimal && m.m.Field != c.layout.keyName { // ChangeOp refuses to change the key
 		known, m.err = c.layout.Plan.Check(&m.m, m.arg)

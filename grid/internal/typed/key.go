@@ -30,6 +30,10 @@ func Key(key any) ([]byte, error) {
 		return []byte(k), nil
 	case []byte:
 		return k, nil
+	case spelledKey:
+		return k.key, k.err
+	case Keys:
+		return k.spell()
 	case RoutedKey:
 		routing, err := Key(k.Routing)
 		if err != nil {
@@ -42,10 +46,13 @@ func Key(key any) ([]byte, error) {
 		return RouteKey(routing, key), nil
 	}
 	v := reflect.ValueOf(key)
-	if !v.IsValid() || !keyable(v.Type()) {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: keyHint}
+	if v.IsValid() && keyable(v.Type()) {
+		return keyOf(v), nil
 	}
-	return keyOf(v), nil
+	if spelled, ok, err := structKey(v); ok {
+		return spelled, err
+	}
+	return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%T cannot be a key", key), Hint: keyHint}
 }
 
 // KeyOf converts a field's canonical value to a key: strings and bytes unchanged, integers as

@@ -19,18 +19,28 @@ import (
 // package comment describes them.
 const tagName = gocodec.TagName
 
+// optionsHint lists the tag options.
+const optionsHint = "key, auto, routing, group, lease, index, index=name:n, ordered, unique, notnull, maxlen=n, references=space, ondelete=action, " +
+	"was=name, optional, omitempty, orzero, text, number, decimal, date, json or nullable"
+
 // maxLayoutDepth limits how deep nested structs are inspected.
 const maxLayoutDepth = 8
 
 // Layout is the parsed form of a struct type's tags.
 type Layout struct {
 	GoType  reflect.Type
-	key     int // field of the struct; -1 if there is none
+	key     int // field of the struct; -1 for a composite key
+	auto    int // -1 if there is none, as for the next two
 	routing int
 	lease   int
-	keyName string
+	keyName string // as space.Definition.Key
+	keys    []keyField
+	// keyParts names the fields that spell a key after its {tag}.
+	keyParts []string
 	// names of fields, empty if there is none
 	routingName, groupName string
+
+	constraints []*layoutConstraint
 
 	indexes []*layoutIndex
 	fields  []space.Field // every stored field, with the type that a filter may compare it with
@@ -74,7 +84,7 @@ func layoutOf(t reflect.Type) (*Layout, error) {
 }
 
 func readLayout(t reflect.Type) (*Layout, error) {
-	l := &Layout{GoType: t, key: -1, routing: -1, lease: -1}
+	l := &Layout{GoType: t, key: -1, auto: -1, routing: -1, lease: -1}
 	if t.Kind() != reflect.Struct {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s is not a struct", t), Hint: "use a struct type, or a Batch for raw values"}
 	}
@@ -86,8 +96,11 @@ func readLayout(t reflect.Type) (*Layout, error) {
 	if err := l.encodeZeros(); err != nil {
 		return nil, err
 	}
-	if l.key < 0 {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no key", t), Hint: "tag one field with `grid:\"name,key\"`"}
+	if err := l.settleKey(); err != nil {
+		return nil, err
+	}
+	if err := l.validateChecks(); err != nil {
+		return nil, err
 	}
 	for _, ix := range l.indexes {
 		slices.SortFunc(ix.parts, func(a, b layoutPart) int { return cmp.Compare(a.position, b.position) })
@@ -114,6 +127,9 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 		if f.Name == "_" && prefix == "" {
 			l.declare = l.declare || slices.Contains(options, "declare")
 			l.strict = l.strict || slices.Contains(options, "strict")
+			if err := l.readCheck(f); err != nil {
+				return err
+			}
 		}
 		if !f.IsExported() && !f.Anonymous {
 			continue
@@ -134,7 +150,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 		if !f.IsExported() {
 			continue
 		}
-		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i, form: form}
+		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i, form: form, options: options}
 		for _, o := range options {
 			if err := at.option(o); err != nil {
 				return err
@@ -182,7 +198,9 @@ type layoutField struct {
 	top        bool // not inside of another struct
 	i          int
 	form       gocodec.Form
-	index      *layoutIndex // the index most recently named in the tag
+	options    []string
+	index      *layoutIndex      // the index most recently named in the tag
+	reference  *layoutConstraint // the foreign key, likewise
 }
 
 func (x *layoutField) refuse(hint, format string, args ...any) error {
@@ -196,7 +214,13 @@ func (x *layoutField) option(o string) error {
 	}
 	switch word {
 	case "key":
-		return x.assignRole(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
+		return x.key()
+	case "auto":
+		return x.auto()
+	case "unique", "notnull", "maxlen", "references", "ondelete":
+		return x.constraint(word, argument)
+	case "was":
+		return x.was(argument)
 	case "routing":
 		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice && !byteArray(x.f.Type), "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 	case "group":
@@ -223,15 +247,26 @@ func (x *layoutField) option(o string) error {
 		return nil
 	case "decimal":
 		return x.decimal(argument)
-	case "omitempty":
+	case "omitempty", "optional":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, date, json or nullable", "unknown tag option %q", o)
+		return x.refuse(optionsHint, "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
+	}
+	return nil
+}
+
+// was reads the tag option was.
+func (x *layoutField) was(former string) error {
+	switch {
+	case x.path != x.name:
+		return x.refuse("keep its stored name", "a field inside of another struct cannot be renamed")
+	case former == "" || former == x.name:
+		return x.refuse("write was=NAME, with the name that it had", "the option was names no other field")
 	}
 	return nil
 }
@@ -291,7 +326,10 @@ func (x *layoutField) indexed(argument string) error {
 // Definition returns the definition of a space of such entries.
 func (l *Layout) Definition(name string) (space.Definition, error) {
 	def := space.Definition{Name: name, Shape: space.ShapeFields, Key: l.keyName, Routing: l.routingName, Group: l.groupName}
-	def.Fields = l.declaredFields()
+	def.Fields, def.Constraints = l.declaredFields(), l.namedConstraints(name)
+	if len(l.keyParts) > 1 {
+		def.KeyFields = slices.Clone(l.keyParts)
+	}
 	for _, ix := range l.indexes {
 		x := space.Index{Name: ix.name, Ordered: ix.sorted != ""}
 		for _, p := range ix.parts {

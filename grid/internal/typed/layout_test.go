@@ -110,9 +110,30 @@ func TestRefusedTags(t *testing.T) {
 	for name, v := range map[string]any{
 		"not a struct": 7,
 		"no key":       struct{ A int }{},
-		"two fields for its key": struct {
-			A string `grid:"a,key"`
-			B string `grid:"b,key"`
+		"two fields for its drawn key": struct {
+			A int `grid:"a,key,auto"`
+			B int `grid:"b,key,auto"`
+		}{},
+		"auto is for a key field": struct {
+			A int `grid:"a,key"`
+			B int `grid:"b,auto"`
+		}{},
+		"is not a length": struct {
+			A string `grid:"a,key,maxlen=0"`
+		}{},
+		"needs a foreign key": struct {
+			A string `grid:"a,key,ondelete=cascade"`
+		}{},
+		"position 1 of": struct {
+			A string `grid:"a,key,unique=x:1"`
+			B string `grid:"b,unique=x:1"`
+		}{},
+		"quantity": struct {
+			_   struct{} `check:"quantity > 0"`
+			Qty int      `grid:"qty,key"`
+		}{},
+		"names no other field": struct {
+			A string `grid:"a,key,was=a"`
 		}{},
 		"cannot be the key": struct {
 			A float64 `grid:"a,key"`
@@ -135,7 +156,7 @@ func TestRefusedTags(t *testing.T) {
 			B int    `grid:"b,group"`
 		}{},
 		"unknown tag option": struct {
-			A string `grid:"a,key,unique"`
+			A string `grid:"a,key,uniq"`
 		}{},
 		"names no place": struct {
 			A string `grid:"a,key,index=x"`
@@ -188,5 +209,39 @@ func TestRoutedKeys(t *testing.T) {
 	}
 	if _, err := Key(RoutedKey{1.5, 8}); !errors.Is(err, space.ErrInvalid) {
 		t.Errorf("%v", err)
+	}
+}
+
+// Constraint tags give constraints with PostgreSQL's default names, and several key tags a key of several fields.
+func TestConstraintTags(t *testing.T) {
+	type line struct {
+		_       struct{} `check:"qty > 0"`
+		_       struct{} `check:"qty < 9"`
+		_       struct{} `grid:"affordable" check:"qty * row < 100"`
+		Order   int64    `grid:"order_id,key,references=orders,ondelete=cascade"`
+		No      int      `grid:"no,key"`
+		Qty     int      `grid:"qty,notnull"`
+		Code    string   `grid:"code,unique,maxlen=8"`
+		Row     int      `grid:"row,unique=seat:2,references=seats:2"`
+		Section int      `grid:"section,unique=seat:1,references=seats:1"`
+	}
+	l, err := layoutOf(reflect.TypeFor[line]())
+	if err != nil {
+		t.Fatal(err)
+	}
+	def, err := l.Definition("lines")
+	want := space.Definition{Name: "lines", Shape: space.ShapeFields, KeyFields: []string{"order_id", "no"}, Constraints: []space.Constraint{
+		{Name: "lines_qty_check", Kind: space.Check, Condition: "qty > 0"},
+		{Name: "lines_qty_check1", Kind: space.Check, Condition: "qty < 9"},
+		{Name: "affordable", Kind: space.Check, Condition: "qty * row < 100"},
+		{Name: "lines_order_id_fkey", Kind: space.ForeignKey, Fields: []string{"order_id"}, Parent: "orders", OnDelete: space.Cascade},
+		{Name: "lines_qty_not_null", Kind: space.NotNull, Fields: []string{"qty"}},
+		{Name: "lines_code_key", Kind: space.Unique, Fields: []string{"code"}},
+		{Name: "lines_code_max_length", Kind: space.MaxLength, Fields: []string{"code"}, Length: 8},
+		{Name: "seat", Kind: space.Unique, Fields: []string{"section", "row"}},
+		{Name: "lines_section_row_fkey", Kind: space.ForeignKey, Fields: []string{"section", "row"}, Parent: "seats"},
+	}}
+	if err != nil || !reflect.DeepEqual(def, want) {
+		t.Errorf("got  %+v, %v\nwant %+v", def, err, want)
 	}
 }

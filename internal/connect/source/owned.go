@@ -13,6 +13,16 @@ import (
 // which clients get to see.
 var ErrNoIDs = errors.New("no id can be drawn")
 
+// NoSequenceError is the ErrNoIDs of a table whose key has no sequence.
+type NoSequenceError struct{ Table string }
+
+func (e *NoSequenceError) Error() string {
+	return ErrNoIDs.Error() + ": " + e.Table + " has no sequence for its key; give the entry a key"
+}
+
+// Unwrap returns ErrNoIDs.
+func (e *NoSequenceError) Unwrap() error { return ErrNoIDs }
+
 // Limiter is a Source that knows what the columns of its tables can hold.
 type Limiter interface {
 	// Limits returns the current limits of a table, as Check has them in its Description. It is polled, so it

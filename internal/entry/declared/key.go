@@ -77,6 +77,9 @@ func says(v, key []byte) bool {
 
 // withKey returns fields whose key field says the key: it is filled in if they have none.
 func withKey(def *space.Definition, key, fields []byte) ([]byte, error) {
+	if len(def.KeyFields) > 0 {
+		return withKeyFields(def, key, fields)
+	}
 	if def.Key == "" {
 		return fields, nil
 	}
@@ -112,7 +115,8 @@ func withKeyDefaults(def *space.Definition, key []byte, ms []space.Mutation) ([]
 		}
 		ms = append(ms, space.Mutation{Code: space.MutDefault, Field: x.steps[0], Path: x.steps[1:], Arg: v})
 	}
-	return ms, nil
+	defaults, err := keyFieldDefaults(def, key)
+	return append(ms, defaults...), err
 }
 
 // ownPart returns the part of a key that does not come from the routing field.

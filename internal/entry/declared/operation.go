@@ -16,7 +16,7 @@ import (
 // What is malformed is left for the partition's leader to refuse.
 func Conform(def *space.Definition, op *space.Op) (err error) {
 	switch {
-	case def.Key == "" && def.Routing == "" && len(def.Fields) == 0:
+	case def.Key == "" && len(def.KeyFields) == 0 && def.Routing == "" && len(def.Fields) == 0:
 	case op.Code == space.OpWrite:
 		op.Value, err = typedValue(def, op.Key, op.Kind, op.Value)
 	case len(op.Mutations) > 0:
@@ -108,8 +108,8 @@ func mutations(def *space.Definition, op *space.Op) ([]space.Mutation, error) {
 				ms = append(ms, space.Mutation{Code: space.MutDefault, Field: m.Field, Path: m.Path, Arg: start})
 			}
 		}
-		if def.Key != "" && m.Field == def.Key && !(sets(&m) && len(m.Path) == 0 && says(m.Arg, op.Key)) {
-			return nil, refuse(def, "take the entry and write it under its new key", "%q holds the entry's key, which does not change", def.Key)
+		if changesKey(def, op.Key, &m) {
+			return nil, refuse(def, "take the entry and write it under its new key", "%q holds the entry's key, which does not change", m.Field)
 		}
 		ms = append(ms, m)
 	}

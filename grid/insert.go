@@ -1,0 +1,78 @@
+package grid
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// Insert stores a new entry, or fails with ErrExists. If the key field is zero and has the tag option auto, or a
+// sequence in a reader's table, Insert first draws a key and sets the field in v. It fails as [Space.NextID] does.
+//
+// After ErrIndeterminate, v keeps the key, so a second Insert of v cannot make a second entry.
+func (s *Space[T]) Insert(ctx context.Context, v *T, options ...WriteOption) (Version, error) {
+	if err := s.checkOpen(); err != nil {
+		return 0, err
+	}
+	return s.writeDrawn(ctx, v, append(slices.Clip(options), IfAbsent()))
+}
+
+// writeDrawn writes a value whose key may have to be drawn.
+func (s *Space[T]) writeDrawn(ctx context.Context, v *T, options []WriteOption) (version Version, err error) {
+	from := typed.KeySource{ID: func(wish typed.IDWish) (int64, error) { return s.nextID(ctx, nil, wish) }, UUID: handle.NewUUID}
+	err = s.codec.WriteDrawn(s.current(), v, from, func(drawn bool) error {
+		e, err := s.entry(v, nil)
+		if err != nil {
+			return err
+		}
+		if drawn {
+			options = append(slices.Clip(options), IfAbsent())
+		}
+		version, err = s.write(ctx, e, options)
+		return err
+	})
+	return version, err
+}
+
+// Insert is [Space.Insert] in a transaction or a handler. It reads the key, and the transaction may continue after
+// ErrExists. Declare the value inside of the transaction's function, so that each attempt draws a key of its own.
+func (v TxSpace[T]) Insert(value *T) error {
+	if err := v.s.checkOpen(); err != nil {
+		return err
+	}
+	return v.writeDrawn(value, nil, true)
+}
+
+// writeDrawn writes a value whose key may have to be drawn. With insert, even a given key must be absent.
+func (v TxSpace[T]) writeDrawn(value *T, options []WriteOption, insert bool) error {
+	return v.s.codec.WriteDrawn(v.s.current(), value, typed.KeySource{ID: v.nextID, UUID: v.tx.NewUUID}, func(drawn bool) error {
+		if !drawn && !insert {
+			return v.write(value, options)
+		}
+		k, err := v.s.key(value)
+		if err != nil {
+			return err
+		}
+		switch _, err := v.tx.read(v.s.def.Name, k, false); {
+		case err == nil:
+			return space.ErrExists
+		case !errors.Is(err, ErrNotFound):
+			return err
+		}
+		return v.write(value, options)
+	})
+}
+
+// draws reports whether a write has to draw its key. One of an entry with the key zero that the transaction has read does not.
+func (v TxSpace[T]) draws(value *T) bool {
+	if !v.s.codec.Draws(v.s.current(), value, nil) {
+		return false
+	}
+	k, _ := v.s.key(value) // the write reports it
+	x := v.tx.lookup(txnKey{v.s.def.ID, string(k)})
+	return x == nil || !x.looked || !x.present
+}

@@ -1,0 +1,133 @@
+package typed
+
+import (
+	"encoding"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+)
+
+// maxDraws limits the ids that one write tries. Each skips twice as many as the one before, so they cover all of int64.
+const maxDraws = 62
+
+// IDWish says where an id may come from. The zero value asks the sequence of the space's table.
+type IDWish struct {
+	// Counter asks the grid's own counter if the space has no reader, for an id greater than Above.
+	Counter bool  `json:"counter,omitempty"`
+	Above   int64 `json:"above,omitempty"`
+	// IfSequence asks for the id 0 instead of an error if the table has no sequence.
+	IfSequence bool `json:"if_sequence,omitempty"`
+}
+
+// KeySource gives a codec the keys for new entries.
+type KeySource struct {
+	// ID returns an id that nobody else gets.
+	ID func(IDWish) (int64, error)
+	// UUID returns the text of a random UUID.
+	UUID func() string
+}
+
+// auto reads the tag option auto.
+func (x *layoutField) auto() error {
+	switch zero := reflect.Zero(x.f.Type); {
+	case !slices.Contains(x.options, "key"):
+		return x.refuse("write key,auto", "the option auto is for a key field")
+	case !zero.CanInt() && !zero.CanUint() && zero.Kind() != reflect.String && !holdsUUID(x.f.Type):
+		return x.refuse("it is for an integer, a UUID or a string", "the option auto does not apply to %s", x.f.Type)
+	}
+	return x.assignRole(&x.l.auto, new(string), "drawn key", true, "")
+}
+
+// holdsUUID reports whether a type reads the text of a UUID.
+func holdsUUID(t reflect.Type) bool {
+	v, ok := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.New(t))
+	return ok && gocodec.TextKey(t) && v.UnmarshalText([]byte("00000000-0000-4000-8000-000000000000")) == nil
+}
+
+// Counts reports whether the grid's own counter gives the ids of a space, whose definition may be nil.
+func (l *Layout) Counts(current *space.Definition) bool {
+	return l.auto >= 0 && (current == nil || current.Source.Number == 0)
+}
+
+// drawnField returns the key field of v that has to be drawn, or the zero Value. Without the option auto that is an
+// integer in a table that the grid owns, because every new entry would otherwise replace the row 0.
+func (l *Layout) drawnField(current *space.Definition, v reflect.Value) reflect.Value {
+	at := l.auto
+	if at < 0 && current != nil && current.Source.Number != 0 && !current.Source.ReadOnly && current.Key == l.keyName {
+		at = l.key
+	}
+	if at < 0 {
+		return reflect.Value{}
+	}
+	if f := v.Field(at); f.IsZero() && (l.auto >= 0 || f.CanInt() || f.CanUint()) {
+		return f
+	}
+	return reflect.Value{}
+}
+
+// Draws reports whether a write of v with these options has to draw its key. One that needs an existing entry does not.
+func (c *Codec[T]) Draws(current *space.Definition, v *T, options []WriteOption) bool {
+	if !c.drawnField(current, reflect.ValueOf(v).Elem()).IsValid() {
+		return false
+	}
+	var op space.Op
+	for _, o := range options {
+		o(&op)
+	}
+	return op.Mode != space.ModeUpdate && op.Match == 0
+}
+
+// WriteDrawn gives v a key if it needs one, and calls write. If drawn is true, write must fail with ErrExists where an entry
+// has that key. Somebody may have chosen it without the grid's counter, so WriteDrawn then probes for a free one, with
+// exponential steps. A table's sequence is not moved for that. After a refusal the key is zero again.
+func (c *Codec[T]) WriteDrawn(current *space.Definition, v *T, from KeySource, write func(drawn bool) error) (err error) {
+	f := c.drawnField(current, reflect.ValueOf(v).Elem())
+	if !f.IsValid() {
+		return write(false)
+	}
+	wish := IDWish{Counter: c.Counts(current), IfSequence: c.auto < 0}
+	for draws := range maxDraws {
+		var id int64
+		if id, err = c.draw(f, from, wish); err == nil {
+			err = write(!f.IsZero())
+		}
+		if !wish.Counter || !errors.Is(err, space.ErrExists) {
+			break
+		}
+		wish.Above = id + min(1<<draws-1, 1<<maxDraws-id)
+	}
+	if _, refused := errors.AsType[*space.Error](err); refused {
+		f.SetZero()
+	}
+	return err
+}
+
+// draw sets a key field, and returns its id, or 0 for a UUID.
+func (l *Layout) draw(f reflect.Value, from KeySource, wish IDWish) (int64, error) {
+	switch {
+	case f.Kind() == reflect.String:
+		f.SetString(from.UUID())
+		return 0, nil
+	case !f.CanInt() && !f.CanUint():
+		return 0, f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(from.UUID()))
+	}
+	id, err := from.ID(wish)
+	switch {
+	case err != nil:
+		return 0, err
+	case f.CanInt() && !f.OverflowInt(id):
+		f.SetInt(id)
+	case f.CanUint() && id >= 0 && !f.OverflowUint(uint64(id)):
+		f.SetUint(uint64(id))
+	default:
+		return 0, &space.Error{
+			Code: space.CodeRange, Detail: fmt.Sprintf("the drawn id %d does not fit the key of %s, of type %s", id, l.GoType, f.Type()),
+			Hint: "nothing was written; make the field an int64",
+		}
+	}
+	return id, nil
+}
