@@ -273,12 +273,13 @@ func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 //	rows, err := seats.Aggregate(ctx, grid.Where("price < ?", 20),
 //		grid.GroupBy("section"), grid.Count(), grid.Sum("price"))
 //
-// Paths use the stored field names. See [Grid.Aggregate].
+// Paths use the names in the tags. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
-	return s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts))
+	parts, asked := s.storedColumns(parts)
+	return asked(s.g.aggregate(ctx, &s.typed, s.bound(f), AggregateSpec{}, s.checkedColumns(parts)))
 }
 
 // checkedColumns adds to the parts of an aggregate a check that refuses to rank or add a field whose

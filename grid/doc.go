@@ -43,7 +43,8 @@
 // is not stored. Options follow the name:
 //
 //	key           the entry's key: a string, bytes, an integer, or the text of
-//	              a type like a UUID
+//	              a type like a UUID; several fields make one key: see Keys
+//	auto          a zero key is drawn: see Space.Insert
 //	routing       entries with the same value share a partition: see RoutedKey
 //	group         orders takes and claims within a partition; use "group,routing"
 //	              to order them across the whole space
@@ -54,6 +55,13 @@
 //	ordered       after an index option, that index also supports ranges and OrderBy
 //	              on its last field, which must be this one; on its own, an ordered
 //	              index on this field
+//	unique        no two entries have the same value; unique=name:n for several fields
+//	notnull       the field is neither absent nor null
+//	maxlen=n      its text has at most n characters
+//	references=s  an entry of the space s has it as its key; references=s:n for several
+//	              fields, and then ondelete=cascade or ondelete=setnull
+//	was=name      the field's former name: both name the same stored field
+//	optional      the table of a reader's space may lack its column
 //	omitempty     a zero value is not stored, so the field is absent
 //	orzero        filters treat an absent field as zero, as reads do: for fields that
 //	              older entries lack, or that have omitempty

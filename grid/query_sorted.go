@@ -36,7 +36,7 @@ func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Pag
 	if err := s.checkOpen(); err != nil {
 		return Page[T]{}, err
 	}
-	return s.codec.DecodePage(s.g.queryPage(ctx, &s.typed, s.boundFor(f, o), o))
+	return s.codec.DecodePage(s.g.queryPage(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o)))
 }
 
 // QueryPage returns one page of the entries of a space that match a filter: see [Space.QueryPage].
@@ -65,7 +65,7 @@ func (v *View[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page
 	if err != nil {
 		return Page[T]{}, err
 	}
-	return s.codec.DecodePage(s.g.handle.QueryPage(ctx, &s.typed, template, condition, o, s.g.viewRanker(v.view, v.consistency)))
+	return s.codec.DecodePage(s.g.handle.QueryPage(ctx, &s.typed, template, condition, s.storedOptions(o), s.g.viewRanker(v.view, v.consistency)))
 }
 
 func (g *Grid) queryPage(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) (Page[Entry], error) {

@@ -185,7 +185,7 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 			yield(*new(T), err)
 			return
 		}
-		for e, err := range s.g.query(ctx, &s.typed, s.boundFor(f, o), o) {
+		for e, err := range s.g.query(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o)) {
 			var v T
 			if err == nil {
 				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)

@@ -54,8 +54,13 @@ func (s *Space[T]) warnUnknown(path string) {
 
 // Nack releases the entry: see [Grid.Nack]. Mutations are checked against T as in [Space.Change].
 func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) error {
-	if c, err := typed.NewCodec[T](); err == nil && len(parts) > 0 {
-		parts = c.Checked(nil, parts, nil)
+	if len(parts) == 0 || h.g == nil {
+		return h.Claim.Nack(ctx, o, parts...)
+	}
+	if def, ok := h.g.current(h.space); ok {
+		if c, err := typed.CodecIn[T](def); err == nil {
+			parts = c.Checked(nil, parts, nil)
+		}
 	}
 	return h.Claim.Nack(ctx, o, parts...)
 }

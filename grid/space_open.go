@@ -11,7 +11,8 @@ import (
 // OpenSpace returns a typed view of a space. If the space does not exist, it is created from T's
 // tags. If it exists, missing indexes are added, and are used once they have been built. With the
 // tag option declare, OpenSpace also declares the fields that the space has not declared yet. It always
-// declares those with the option decimal.
+// declares those with the option decimal. It adds the constraints that the tags declare, except to a reader's space, and never drops one.
+// It records each rename that the option was declares: see [space.Alias].
 //
 // It returns ErrSpaceConflict if the space's key, routing or group field differs from T's. If the tag
 // of an index has changed, the new index gets a suffix, as in "price-2", and the old one stays.
@@ -34,9 +35,12 @@ func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions,
 	if err != nil {
 		return nil, err
 	}
-	def, err := g.handle.OpenSpace(ctx, c.Layout, name, o, mode)
+	def, layout, err := g.handle.OpenSpace(ctx, c.Layout, name, o, mode)
 	if err != nil {
 		return nil, err
+	}
+	if c.Layout = layout; def.Source.Number != 0 {
+		g.keepCurrent() // a migration may take a column away
 	}
 	return &Space[T]{g: g, def: *def, codec: c, typed: c.Declare(def), warned: new(atomic.Bool)}, nil
 }

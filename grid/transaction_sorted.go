@@ -48,7 +48,7 @@ func (v TxSpace[T]) QueryWith(f Filter, o QueryOptions) ([]T, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return nil, err
 	}
-	return v.decodedAll(v.tx.querySorted(&v.s.typed, v.s.boundFor(f, o), o))
+	return v.decodedAll(v.tx.querySorted(&v.s.typed, v.s.boundFor(f, o), v.s.storedOptions(o)))
 }
 
 // querySorted implements QueryWith for a resolved space.

@@ -28,11 +28,15 @@ func (tx *Txn) Delete(spaceName string, key []byte) (bool, error) {
 // key of a space of structs, inside a transaction, or ErrNotFound.
 func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	var v T
-	k, err := Key(key)
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return v, err
 	}
-	c, err := typed.NewCodec[T]()
+	c, err := typed.CodecIn[T](def)
+	if err != nil {
+		return v, err
+	}
+	k, err := Key(c.KeyArgument(def, key))
 	if err != nil {
 		return v, err
 	}
@@ -47,11 +51,11 @@ func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 // WriteIn is the older form of [Space.In] followed by [TxSpace.Write]. It writes a value under its
 // key, inside a transaction, in the same way.
 func WriteIn[T any](tx *Txn, spaceName string, v T) error {
-	c, err := typed.NewCodec[T]()
+	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return err
 	}
-	def, err := tx.source.definition(spaceName)
+	c, err := typed.CodecIn[T](def)
 	if err != nil {
 		return err
 	}

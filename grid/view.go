@@ -223,11 +223,12 @@ func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation)
 	if err != nil {
 		return nil, err
 	}
+	parts, asked := v.space.storedColumns(parts)
 	q, err := v.space.g.newAggregateQuery(&v.space.typed, AggregateSpec{}, v.space.checkedColumns(parts))
 	if err != nil {
 		return nil, err
 	}
-	return aggregateView(ctx, v.view, &filter, &q.Spec, v.consistency)
+	return asked(aggregateView(ctx, v.view, &filter, &q.Spec, v.consistency))
 }
 
 // Age returns how old the view may be: it has every write that was acknowledged longer ago than that,

@@ -11,7 +11,8 @@
 // With --worker, the same program holds no data. It connects to the members at --addr and runs its
 // units' services, routes, jobs, schedules and watches. You can start and stop any number of workers.
 // With --app, a member or a worker serves the units' HTTP routes at that address. With --print-rules, the
-// program prints the rules that a worker needs in a secured grid, and exits.
+// program prints the rules that a worker needs in a secured grid, and exits. With --print-fields, it prints the fields that
+// its units store, which spacegrid unit update compares between versions.
 //
 // A program that needs a different lifecycle calls grid.Open and processingunit.Unit.Deploy itself.
 package member

@@ -30,8 +30,8 @@ import (
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
 	name, final, o := u.spaceName(jobs), o.FinalRefusals, o.withDefaults()
 	o.FinalRefusals = final
-	code := func(ctx context.Context, j *Job[T]) error {
-		if err := decode(j.claim.Entry, &j.Value); err != nil {
+	code := func(ctx context.Context, j *Job[T]) (err error) {
+		if j.Value, err = decodeIn(jobs, j.claim.Entry); err != nil {
 			return err
 		}
 		return work(ctx, j)
@@ -46,7 +46,7 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 				if w.postpone(claim) || w.retire(claim, id) {
 					return nil
 				}
-				j := &Job[T]{Attempts: claim.Attempts, id: id, g: c.g, claim: claim}
+				j := &Job[T]{Attempts: claim.Attempts, id: id, g: c.g, claim: claim, space: jobs}
 				interruption := w.interruption(claim)
 				if interruption == nil {
 					return j.attempt(w, code)

@@ -24,6 +24,7 @@ type Job[T any] struct {
 	id    string
 	g     *grid.Grid
 	claim *grid.Claim
+	space *grid.Space[T] // nil for a schedule
 	// next returns the value that replaces the entry when the job is done. If next is nil, the entry
 	// is removed.
 	next func() ([]byte, error)
@@ -142,4 +143,16 @@ func decode(e grid.Entry, v any) error {
 		return unfitError{err}
 	}
 	return nil
+}
+
+// decodeIn is decode for an entry of a space, which knows the stored names of renamed fields.
+func decodeIn[T any](s *grid.Space[T], e grid.Entry) (v T, err error) {
+	if e.Kind != grid.Fields {
+		return v, unfitError{grid.ErrWrongKind}
+	}
+	e.Value = jobstate.Strip(e.Value)
+	if v, err = s.Decode(e); err != nil {
+		return v, unfitError{err}
+	}
+	return v, nil
 }

@@ -108,9 +108,10 @@ func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 // advancedValue returns the value of a job's entry at its next step. Fields that T does not have
 // are preserved, because they belong to another version of the program.
 func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
-	var old T
+	def, t := j.space.Definition(), reflect.TypeFor[T]()
+	plan := gocodec.For(t).Renamed(gocodec.StoredNames(gocodec.StoredFields(t), &def))
 	stored := jobstate.Strip(j.claim.Entry.Value) // the next step has not failed yet
-	err := decode(j.claim.Entry, &old)
+	old, err := decodeIn(j.space, j.claim.Entry)
 	fieldsOf := func(value []byte, failed error) map[string]any {
 		var v any
 		if failed == nil {
@@ -123,12 +124,12 @@ func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 		return fields
 	}
 	fields := fieldsOf(stored, nil)
-	value, failed := grid.Marshal(&j.Value)
+	value, failed := plan.Marshal(&j.Value)
 	if failed == nil {
 		// Merge keeps nested fields. The comparison with before also serves a T with its own marshaler.
-		value, failed = gocodec.For(reflect.TypeFor[T]()).Merge(stored, value)
+		value, failed = plan.Merge(stored, value)
 	}
-	before, after, step := fieldsOf(grid.Marshal(&old)), fieldsOf(value, failed), fieldsOf(grid.Marshal(&to))
+	before, after, step := fieldsOf(plan.Marshal(&old)), fieldsOf(value, failed), fieldsOf(grid.Marshal(&to))
 	if err != nil {
 		return nil, err
 	}

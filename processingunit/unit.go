@@ -237,6 +237,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 func Eventual[T any](u *Unit, name string) *grid.Eventual[T] {
 	e := new(grid.Eventual[T])
 	u.add("view", name, func() {
+		u.spaces[new(grid.Space[T])] = name // for ReportFields
 		u.mu.rules = append(u.mu.rules, access.Rule{Right: access.Own, Name: name}, access.Rule{Right: access.Own, Name: name + "-collisions"})
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
 			opened, err := grid.OpenEventual[T](u.openingView(ctx, g, name), g, name)

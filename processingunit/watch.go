@@ -72,10 +72,10 @@ type deadChange struct {
 // attempts. It is then written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
 	spaceName, key, o := u.spaceName(s), watchPrefix(u.name)+name, o.withDefaults()
-	code := func(ctx context.Context, id string, e *grid.Event) error {
+	code := func(ctx context.Context, id string, e *grid.Event) (err error) {
 		change := Change[T]{Kind: e.Kind, Key: string(e.Entry.Key), Cause: e.Cause, id: id}
 		if entry := eventEntry(e); entry.Value != nil {
-			if err := decode(entry, &change.Value); err != nil {
+			if change.Value, err = decodeIn(s, entry); err != nil {
 				return err
 			}
 		}

@@ -85,7 +85,7 @@ func settingsPage() string {
 		"`--allow-host`,\n`SPACEGRID_ALLOW_HOST` and `allow-host`.\n\n## Members\n\nThese are the flags of `spacegrid serve`.\n")
 	settings := memberFlags()
 	writeFlags(&b, settings, func(*pflag.Flag) bool { return true })
-	b.WriteString("\n## Programs with units\n\nA program that calls [`member.Main`](units.md#the-program) also has these. `--print-rules` is only a flag.\n")
+	b.WriteString("\n## Programs with units\n\nA program that calls [`member.Main`](units.md#the-program) also has these. `--print-fields` and `--print-rules` are only flags.\n")
 	writeFlags(&b, (&serve.Program{}).Command().Flags(), func(f *pflag.Flag) bool {
 		return settings.Lookup(f.Name) == nil && flag.Lookup(f.Name) == nil // a program also has the flags of this test
 	})

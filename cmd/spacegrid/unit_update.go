@@ -79,6 +79,9 @@ func (a *app) changeVersion(ctx context.Context, unit string, r autoscale.Reques
 	if err == nil && a.Flags.Output == cli.OutputJSON {
 		err = a.JSON(u)
 	}
+	if u.Warning != "" {
+		a.Notef("warning: %s", cli.Printable(u.Warning))
+	}
 	switch cancelled := r.Rollback && before.State == autoscale.UpdateRunning && before.To == u.To; {
 	case err != nil:
 		return err

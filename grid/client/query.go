@@ -18,6 +18,7 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 
 // QueryWith is Query with options.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
+	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
 	return func(yield func(T, error) bool) {
 		decode := func(e Entry, err error) bool {
 			var v T
@@ -38,6 +39,7 @@ func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter
 // QueryPage returns one page of the values that match a filter, in the order of the option OrderBy. Pass
 // the page's Next as the option After to get the following one. A page has up to Limit entries (default 100).
 func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
 	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
 	if err != nil {
 		return Page[T]{}, err

@@ -36,9 +36,12 @@ func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOpti
 	if err != nil {
 		return nil, err
 	}
-	def, err := g.handle.OpenSpace(ctx, c.Layout, name, o, space.Partitioned)
+	def, layout, err := g.handle.OpenSpace(ctx, c.Layout, name, o, space.Partitioned)
 	if err != nil {
 		return nil, err
+	}
+	if c.Layout = layout; def.Source.Number != 0 {
+		g.remote.KeepCurrent() // a migration may take a column away
 	}
 	return &Space[T]{g: g, def: def, codec: c, typed: c.Declare(def)}, nil
 }
@@ -59,6 +62,13 @@ func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Vers
 func (s *Space[T]) write(ctx context.Context, e Entry, options []WriteOption) (Version, error) {
 	r, err := s.g.do(ctx, space.Op{Code: space.OpWrite, Space: s.def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}, options)
 	return r.Version, err
+}
+
+// Decode converts an entry of the space to a T, as a read does. Use it for the entries of a watch, because only the space
+// knows the stored name of a renamed field.
+func (s *Space[T]) Decode(e Entry) (v T, err error) {
+	err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
+	return v, err
 }
 
 // Read returns the value under a key, or ErrNotFound.

@@ -99,6 +99,8 @@ type Definition struct {
 	KeyFields []string
 	// Constraints are checked for every write. They need LevelConstraints.
 	Constraints []Constraint
+	// Aliases are the other names of renamed fields. They need LevelConstraints.
+	Aliases []Alias
 	// Indexes are over one field or several each.
 	Indexes []Index
 	// Fields declares fields and their types, so that a template or a predicate
@@ -257,6 +259,8 @@ func (d *Definition) Validate() error {
 		return bad("a space of opaque bytes has no fields to declare, index or take keys from")
 	case len(d.Fields) > MaxFields:
 		return bad("at most %d declared fields", MaxFields)
+	case d.aliasProblem() != "":
+		return bad("%s", d.aliasProblem())
 	case d.constraintProblem() != "":
 		return bad("%s", d.constraintProblem())
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
@@ -311,7 +315,7 @@ func (d *Definition) Clone() Definition {
 	}
 	c.Fields = slices.Clone(d.Fields)
 	c.KeyFields, c.Constraints = slices.Clone(d.KeyFields), cloneConstraints(d.Constraints)
-	c.Extra = slices.Clone(d.Extra)
+	c.Aliases, c.Extra = slices.Clone(d.Aliases), slices.Clone(d.Extra)
 	return c
 }
 

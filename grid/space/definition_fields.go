@@ -31,7 +31,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.Columns)
 	b = d.appendConstraints(b)
-	return append(b, d.Extra...)
+	return append(d.appendAliases(b), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -68,6 +68,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
 			d.KeyFields = value.names()
+		case fieldAliases:
+			d.Aliases = value.aliases()
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -85,6 +87,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 func (d *Definition) Level() Level {
 	switch {
 	case len(d.Constraints) > 0, len(d.KeyFields) > 0:
+		return LevelConstraints
+	case len(d.Aliases) > 0:
 		return LevelConstraints
 	case d.Source.Columns != Columns{}:
 		return LevelTables
@@ -112,7 +116,7 @@ func (d *Definition) Bare() Definition {
 	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
 	bare.MemoryLimit, bare.Evict, bare.SharedLimit = d.archiveLimit(), EvictToArchive, false
 	bare.Constraints, bare.KeyFields = nil, nil
-	bare.Fields = d.listedFields()
+	bare.Fields, bare.Aliases = d.listedFields(), nil
 	return bare
 }
 

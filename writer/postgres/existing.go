@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
@@ -38,6 +39,10 @@ type existingTable struct {
 	ofReader bool
 	fields   map[string]bool
 	spelling keySpelling
+	// space may be nil. Its aliases give aliased, which has the fields of those columnNames that are not their own.
+	space       *space.Definition
+	columnNames []string
+	aliased     map[string]string
 }
 
 // problemList collects what is wrong with one table, so that a single error tells all of it.
@@ -88,6 +93,7 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 	if m.Routing != "" && !slices.Contains(key, m.Routing) {
 		identifying = append(identifying, m.Routing)
 	}
+	x.bindAliases(t)
 	l.bindColumns(t, identifying, &wrong)
 	for _, name := range m.SQLColumns { // a renamed one must not lose its protection
 		if t.Column(name) == nil {
@@ -146,6 +152,9 @@ func (l *layout) bindColumns(t *pgtable.Table, identifying []string, wrong *prob
 	l.columns, l.existing.fields = nil, map[string]bool{}
 	for _, c := range listed {
 		c.catalog = t.Column(c.name)
+		if field, renamed := l.existing.aliased[c.name]; renamed {
+			c.path = []string{field}
+		}
 		if slices.Contains(identifying, c.name) {
 			c.source = fromKey
 		}

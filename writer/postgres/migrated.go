@@ -25,6 +25,7 @@ type migration struct {
 	columns []space.Column // those that a migration concerns
 	// triggered are the fields that the database sets although their columns have no default.
 	triggered []string
+	misnamed  bool // the layout does not follow the aliases of the space
 }
 
 // migrationOf returns the record of a step's table, which stays the same throughout the session.
@@ -34,7 +35,7 @@ func (o *orderedSession) migrationOf(s *step) migration {
 		return m
 	}
 	if def := o.w.cfg.Definition(s.change.Space); def != nil {
-		m.version = def.Source.Columns.Version()
+		m.version, m.misnamed = def.Source.Columns.Version(), !o.w.followsAliases(s.layout, def)
 		m.columns = def.Source.Columns.List()
 		for _, c := range m.columns {
 			if c.Rules&space.ColumnComputed != 0 && c.Rules&space.ColumnDrawn == 0 && c.Default == nil {
@@ -68,13 +69,13 @@ func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, erro
 	o.noteUnmapped(current)
 	row.step, s.unmapped = s, current.unmapped
 	for _, c := range columns { // an outdated value must not come along with a whole row
-		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.name == c.Field })
+		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.field() == c.Field })
 		if at >= 0 && c.Rules&space.ColumnStale != 0 && !inserts && !current.changes(c.Field) {
 			row.mask[at] = 0
 		}
 	}
 	for _, name := range o.migrationOf(s).triggered { // a write that leaves such a field out keeps its value
-		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.name == name })
+		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.field() == name })
 		if _, given := msgp.Field(current.change.Value, name); at >= 0 && !given && !inserts {
 			row.mask[at] = 0
 		}
@@ -135,6 +136,9 @@ func (o *orderedSession) checkMigrations() error {
 	var names []string
 	var versions []int64
 	for l, m := range o.migrations {
+		if m.misnamed {
+			return &SchemaError{Table: l.table.String(), Problem: "a column has been renamed", Hint: "the sink reads it again and retries", Err: errAltered}
+		}
 		if m.version != 0 {
 			names, versions = append(names, l.table.quoted()), append(versions, int64(m.version))
 		}

@@ -85,7 +85,7 @@ func (o *orderedSession) differsInHeld(s *step, columns []space.Column) (bool, e
 		return true, nil //nolint:nilerr // the write reports it
 	}
 	return o.rowDiffers(row, func(x *layoutColumn) bool {
-		_, given := msgp.Field(s.change.Value, x.name)
-		return given && slices.ContainsFunc(columns, func(c space.Column) bool { return c.Field == x.name && c.Rules&space.ColumnHeld != 0 })
+		_, given := msgp.Field(s.change.Value, x.field())
+		return given && slices.ContainsFunc(columns, func(c space.Column) bool { return c.Field == x.field() && c.Rules&space.ColumnHeld != 0 })
 	})
 }

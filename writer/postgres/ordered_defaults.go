@@ -27,7 +27,7 @@ func (p *plan) guardDefaults(s *step) {
 	names := order.Defaulted(s.defaulted.Extra)
 	created := &step{item: item{s.partition, s.defaulted}, kind: stepCreate, layout: s.layout}
 	p.barrier(statement{step: s, call: func() error {
-		differs, err := p.o.differs(created, func(c *layoutColumn) bool { return slices.Contains(names, c.name) })
+		differs, err := p.o.differs(created, func(c *layoutColumn) bool { return slices.Contains(names, c.field()) })
 		if err != nil || !differs {
 			return err
 		}

@@ -188,7 +188,7 @@ func (o *orderedSession) nameReached(rows []*step) error {
 	found, err := o.probeWhere(rows, false, func(l *layout) string {
 		terms := []string{fmt.Sprint(!l.traits.resets)}
 		for _, name := range l.traits.nulled {
-			if l.existing.fields[name] {
+			if l.existing.fields[l.existing.fieldOfColumn(name)] {
 				terms = append(terms, quote(name)+" IS NOT NULL")
 			}
 		}
@@ -214,7 +214,7 @@ func (o *orderedSession) nameReached(rows []*step) error {
 // mayRefer reports whether the row of a step may have a reference that a delete sets.
 func (s *step) mayRefer() bool {
 	return s.change.Value == nil || slices.ContainsFunc(s.layout.traits.nulled, func(name string) bool {
-		value, given := msgp.Field(s.change.Value, name)
+		value, given := msgp.Field(s.change.Value, s.layout.existing.fieldOfColumn(name))
 		return !given || msgp.KindOf(value) != msgp.Nil
 	})
 }

@@ -128,10 +128,10 @@ func (r *sharedRow) changedColumn(s *step, migrating []space.Column) string {
 			continue
 		}
 		seen := fieldOf(s.change.Before, c, migrating)
-		left, computed := msgp.Field(r.computed, c.name)
+		left, computed := msgp.Field(r.computed, c.field())
 		switch {
 		case s.layout.onlySQLWrites(c):
-			if now, given := msgp.Field(s.change.Value, c.name); given && !c.same(seen, now) && !c.same(now, r.values[i]) {
+			if now, given := msgp.Field(s.change.Value, c.field()); given && !c.same(seen, now) && !c.same(now, r.values[i]) {
 				return "the transaction changes column " + c.name + ", which only SQL writes"
 			}
 		case c.same(seen, r.values[i]), computed && bytes.Equal(left, r.values[i]):
@@ -145,14 +145,14 @@ func (r *sharedRow) changedColumn(s *step, migrating []space.Column) string {
 
 // replaced reports whether a migration has changed the values of a column. The sink refuses the steps that write it.
 func replaced(c *layoutColumn, migrating []space.Column) bool {
-	return slices.ContainsFunc(migrating, func(m space.Column) bool { return m.Field == c.name && m.Rules&space.ColumnHeld != 0 }) &&
-		!slices.ContainsFunc(migrating, func(m space.Column) bool { return m.NewName == c.name && m.Rules&space.ColumnForwarded != 0 })
+	return slices.ContainsFunc(migrating, func(m space.Column) bool { return m.Field == c.field() && m.Rules&space.ColumnHeld != 0 }) &&
+		!slices.ContainsFunc(migrating, func(m space.Column) bool { return m.NewName == c.field() && m.Rules&space.ColumnForwarded != 0 })
 }
 
 // fieldOf returns the field of a column, under its former name if the value is from before a rename.
 func fieldOf(value []byte, c *layoutColumn, migrating []space.Column) []byte {
-	field, found := msgp.Field(value, c.name)
-	if at := slices.IndexFunc(migrating, func(m space.Column) bool { return m.NewName == c.name }); !found && at >= 0 {
+	field, found := msgp.Field(value, c.field())
+	if at := slices.IndexFunc(migrating, func(m space.Column) bool { return m.NewName == c.field() }); !found && at >= 0 {
 		field, _ = msgp.Field(value, migrating[at].Field)
 	}
 	return field
@@ -185,13 +185,13 @@ func (r *sharedRow) after(s *step, migrating []space.Column) sharedRow {
 func computedBy(s *step, values [][]byte) (computed []byte, err error) {
 	for i, value := range values {
 		c := &s.layout.columns[i]
-		if field, _ := msgp.Field(s.change.Value, c.name); c.source != fromField || s.layout.onlySQLWrites(c) || c.same(field, value) {
+		if field, _ := msgp.Field(s.change.Value, c.field()); c.source != fromField || s.layout.onlySQLWrites(c) || c.same(field, value) {
 			continue
 		}
 		if computed == nil {
 			computed = msgp.AppendMapHeader(nil, 0)
 		}
-		if computed, err = msgp.SetField(nil, computed, c.name, value); err != nil {
+		if computed, err = msgp.SetField(nil, computed, c.field(), value); err != nil {
 			return nil, err
 		}
 	}

@@ -34,6 +34,7 @@ type Writer struct {
 	census    rowCensus
 	unmapped  unmappedFields
 	diverged  divergences
+	aliased   sync.Map // see followsAliases
 	// overwrote says that a resync has updated rows, and that some table has triggers.
 	overwrote atomic.Bool
 
@@ -238,7 +239,7 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 			return nil, &SchemaError{Table: m.Table, Problem: "follow and shared need the ordered sink of a reader", Hint: "add a reader for the table"}
 		}
 		if c.mapped[m.Space] = l; l.existing != nil {
-			l.existing.ofReader = w.cfg.Where != nil
+			l.existing.ofReader, l.existing.space = w.cfg.Where != nil, w.aliasedSpace(m.Space)
 		}
 	}
 	var wrong error // with any of the tables

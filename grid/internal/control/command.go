@@ -140,6 +140,8 @@ type AlterSpace struct {
 	// These need space.LevelConstraints. An added constraint replaces one of its name.
 	AddConstraints  []space.Constraint
 	DropConstraints []string
+	// AddAliases needs that level too. One that contradicts an alias of the space is ignored.
+	AddAliases []space.Alias
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -301,7 +303,8 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 			c.Evict = codec.Optional(d, readEviction)
 		}
 		if len(d.B) > 0 {
-			c.AddConstraints, c.DropConstraints = ReadDefinition(d).Constraints, codec.List(d, space.MaxConstraints, spaceName)
+			added := ReadDefinition(d)
+			c.AddAliases, c.AddConstraints, c.DropConstraints = added.Aliases, added.Constraints, codec.List(d, space.MaxConstraints, spaceName)
 		}
 		return c
 	case kindSetDatabaseMemory:

@@ -61,7 +61,7 @@ func (d *draft) replaceSpace(i int, def *space.Definition) {
 }
 
 func (c *AlterSpace) altersConstraints() bool {
-	return len(c.AddConstraints)+len(c.DropConstraints) > 0
+	return len(c.AddConstraints)+len(c.DropConstraints)+len(c.AddAliases) > 0
 }
 
 func (c *AlterSpace) alterConstraints(def *space.Definition) {
@@ -78,9 +78,9 @@ func (c *AlterSpace) alterConstraints(def *space.Definition) {
 	}
 }
 
-// The constraints of an alteration are encoded as a definition that has nothing else.
+// The constraints and aliases of an alteration are encoded as a definition that has nothing else.
 func (c *AlterSpace) encodeConstraints(e *codec.Encoder) {
-	PutDefinition(e, &space.Definition{Constraints: c.AddConstraints})
+	PutDefinition(e, &space.Definition{Constraints: c.AddConstraints, Aliases: c.AddAliases})
 	codec.PutList(e, c.DropConstraints, (*codec.Encoder).Text)
 }
 

@@ -117,6 +117,7 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	}
 	c.alterFields(&def)
 	c.alterConstraints(&def)
+	def.AddAliases(c.AddAliases)
 	if c.Lease != nil {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)

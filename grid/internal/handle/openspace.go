@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 )
 
 // SpaceOptions are the settings of a space that struct tags cannot express. A zero field sets nothing.
@@ -24,34 +26,84 @@ type SpaceOptions struct {
 	Evict space.Eviction
 }
 
-// OpenSpace implements grid.OpenSpaceWith for a struct's layout, and returns the space's definition. mode
-// is for a space that has to be created.
-func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o SpaceOptions, mode space.Distribution) (*space.Definition, error) {
-	wanted, err := c.Definition(name)
-	if err != nil {
-		return nil, err
+// OpenSpace implements grid.OpenSpaceWith for a struct's layout. It returns the space's definition, and the layout of its
+// entries. mode is for a space that has to be created.
+func (h *Handle) OpenSpace(ctx context.Context, l *typed.Layout, name string, o SpaceOptions, mode space.Distribution) (*space.Definition, *typed.Layout, error) {
+	if _, err := l.Definition(name); err != nil {
+		return nil, nil, err
 	}
-	wanted.Lease, wanted.MemoryLimit, wanted.Evict = o.Lease, o.MemoryLimit, o.Evict
 	def, err := h.Describe(ctx, name)
 	if errors.Is(err, space.ErrNoSpace) {
-		wanted.Mode = mode
-		def, err = h.createFor(ctx, c, &wanted)
+		def, err = h.createFor(ctx, l, name, o, mode)
+	}
+	if err == nil {
+		def, err = h.declareRenames(ctx, l, &def)
+	}
+	if err == nil {
+		l, err = l.In(&def)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	l = h.checking(ctx, l, &def)
+	alter, err := h.alterationFor(ctx, l, &def, o)
+	if alter != nil {
+		aliases := def.Aliases // the grid may not have them yet
+		def, err = h.AlterSpace(ctx, name, alter)
+		def.AddAliases(aliases)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return &def, l, nil
+}
+
+// createFor creates a space for a layout, or returns the one that was created concurrently.
+func (h *Handle) createFor(ctx context.Context, l *typed.Layout, name string, o SpaceOptions, mode space.Distribution) (space.Definition, error) {
+	aliases := h.firstAliases(l)
+	l, err := l.In(&space.Definition{Name: name, Aliases: aliases})
+	if err == nil {
+		err = l.Plan.Storable()
+	}
+	if err != nil {
+		return space.Definition{}, err
+	}
+	def, err := l.Definition(name)
+	def.Lease, def.MemoryLimit, def.Evict, def.Mode, def.Aliases = o.Lease, o.MemoryLimit, o.Evict, mode, aliases
+	if err == nil && len(def.KeyFields) > 0 {
+		err = h.NeedLevel(ctx, space.LevelConstraints, "a key of several fields")
+	}
+	if err == nil {
+		def, err = h.CreateSpace(ctx, def)
+	}
+	if errors.Is(err, control.ErrSpaceConflict) {
+		return h.Describe(ctx, name)
+	}
+	return def, err
+}
+
+// alterationFor returns what an existing space lacks for a layout and its options, or nil.
+func (h *Handle) alterationFor(ctx context.Context, l *typed.Layout, def *space.Definition, o SpaceOptions) (*control.AlterSpace, error) {
+	wanted, err := l.Definition(def.Name)
+	if err == nil {
+		err = checkKeyFields(l, def)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKeyFields(c, &def); err != nil {
+	alter := &control.AlterSpace{Space: def.ID, AddConstraints: h.missingConstraints(def, &wanted)}
+	if alter.AddIndexes, err = missingIndexes(l, def, &wanted); err != nil {
 		return nil, err
 	}
-	missing, err := missingIndexes(c, &def, &wanted)
-	if err != nil {
+	if alter.AddFields, err = missingFields(l, def, &wanted); err != nil {
 		return nil, err
 	}
-	undeclared, err := missingFields(c, &def, &wanted)
-	if err != nil {
-		return nil, err
+	if tablemode.Is(ctx) && typed.KnowsColumns(def) { // a declaration would pass for a column
+		alter.AddFields = slices.DeleteFunc(alter.AddFields, func(f space.Field) bool {
+			name, _, _ := strings.Cut(f.Path, ".")
+			return !def.Declares(name)
+		})
 	}
-	alter := &control.AlterSpace{Space: def.ID, AddIndexes: missing, AddFields: undeclared}
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
 		alter.MemoryLimit = &o.MemoryLimit
 	}
@@ -61,29 +113,10 @@ func (h *Handle) OpenSpace(ctx context.Context, c *typed.Layout, name string, o 
 	if o.Lease != 0 && o.Lease != def.Lease {
 		alter.Lease = &o.Lease
 	}
-	if len(missing)+len(undeclared) > 0 || alter.MemoryLimit != nil || alter.Evict != nil || alter.Lease != nil {
-		if def, err = h.AlterSpace(ctx, name, alter); err != nil {
-			return nil, err
-		}
+	if len(alter.AddIndexes)+len(alter.AddFields)+len(alter.AddConstraints) == 0 && alter.MemoryLimit == nil && alter.Evict == nil && alter.Lease == nil {
+		return nil, nil //nolint:nilnil // it lacks nothing
 	}
-	return &def, nil
-}
-
-// createFor creates a space for a layout, or returns the one that was created concurrently.
-func (h *Handle) createFor(ctx context.Context, l *typed.Layout, wanted *space.Definition) (space.Definition, error) {
-	if err := l.Plan.Storable(); err != nil {
-		return space.Definition{}, err
-	}
-	if wanted.Level() >= space.LevelConstraints {
-		if err := h.NeedLevel(ctx, space.LevelConstraints, "a constraint or a key of several fields"); err != nil {
-			return space.Definition{}, err
-		}
-	}
-	def, err := h.CreateSpace(ctx, *wanted)
-	if errors.Is(err, control.ErrSpaceConflict) {
-		return h.Describe(ctx, wanted.Name)
-	}
-	return def, err
+	return alter, nil
 }
 
 // missingFields returns the declarations that an existing space lacks. A decimal replaces the type any, but no

@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
 // missingConstraints returns the constraints that an existing space lacks under any name. A reader's space has those of
@@ -32,8 +33,15 @@ func (h *Handle) missingConstraints(def, wanted *space.Definition) (missing []sp
 }
 
 func sameRule(a, b *space.Constraint) bool {
-	return a.Kind == b.Kind && slices.Equal(a.Fields, b.Fields) && a.Condition == b.Condition && a.NullsEqual == b.NullsEqual &&
+	return a.Kind == b.Kind && slices.Equal(a.Fields, b.Fields) && sameCondition(a.Condition, b.Condition) && a.NullsEqual == b.NullsEqual &&
 		a.Length == b.Length && a.Parent == b.Parent && a.OnDelete == b.OnDelete
+}
+
+// sameCondition ignores the spelling, which a rename changes.
+func sameCondition(a, b string) bool {
+	p, errA := predicate.Parse(a)
+	q, errB := predicate.Parse(b)
+	return a == b || errA == nil && errB == nil && p.String() == q.String()
 }
 
 // checkKeyFields refuses a struct whose key is spelled from other fields than the space's, where either has several. A
@@ -47,11 +55,5 @@ func checkKeyFields(l *typed.Layout, def *space.Definition) error {
 		Code: control.CodeSpaceConflict,
 		Detail: fmt.Sprintf("the key of space %q is (%s), that of %s is (%s), and it cannot be altered: tag those fields as key, in that order, or copy the entries to a new space",
 			def.Name, strings.Join(has, ", "), l.GoType, strings.Join(want, ", ")),
-	}
-}
-
-func (h *Handle) warn(message string, args ...any) {
-	if h.Log != nil {
-		h.Log.Warn(message, args...)
 	}
 }

@@ -38,7 +38,7 @@ func (r *run) updateLimits(ctx context.Context, db *database, table int) error {
 	if !ok || !exists || def.Source.Number != r.reader.Number {
 		return nil
 	}
-	limits, err := limiter.Limits(ctx, table)
+	limits, err := db.limits(ctx, limiter, table)
 	if err != nil || limits == def.Source.Limits {
 		return err
 	}

@@ -97,6 +97,7 @@ type rowFinder struct {
 type database struct {
 	source.Source
 	tables []source.Table
+	state  func() *cluster.State // for the aliases of their spaces
 }
 
 // Start returns a Manager, and offers the member as a host of readers.
@@ -220,7 +221,7 @@ func (m *Manager) openWith(kindName string, s source.Settings) (*database, error
 	if err != nil {
 		return nil, fmt.Errorf("member %s: %w", m.Node.Name(), err)
 	}
-	return &database{src, tables}, nil
+	return &database{src, tables, m.router.State}, nil
 }
 
 func (m *Manager) close(db *database) {

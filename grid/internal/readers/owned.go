@@ -143,7 +143,7 @@ func (o *ownedTables) step(ctx context.Context) {
 }
 
 func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64) (done uint64, differences []string) {
-	from, ok := db.Source.(source.Rereader)
+	from, ok := db.rereader()
 	if !ok {
 		return asked, nil
 	}

@@ -277,7 +277,7 @@ func (v *verifier) states(ctx context.Context, keys [][]byte) (states []keyState
 // table's condition, and the entry stays. So the rows of entries are read without that condition.
 func (v *verifier) rowsOf(ctx context.Context, keys [][]byte, entries []space.Entry) (map[string][]byte, error) {
 	rows, err := v.db.lookUp(ctx, v.table, keys)
-	rereader, rereads := v.db.Source.(source.Rereader)
+	rereader, rereads := v.db.rereader()
 	if err != nil || !rereads || v.db.tables[v.table].Owner != source.OwnerGrid {
 		return rows, err
 	}

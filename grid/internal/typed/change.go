@@ -168,8 +168,12 @@ func ChangeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (spa
 	for _, p := range parts {
 		switch part := p.(type) {
 		case Condition:
+			if len(def.Aliases) > 0 {
+				part = Renamed(part, def.StoredName)
+			}
 			p = part.withDecimals(def).untyped(def)
 		case Mutation:
+			part.m.Field = def.StoredName(part.m.Field)
 			if m, ok := part.forDecimal(def); ok {
 				p = m
 			}

@@ -78,7 +78,10 @@ func (c *Codec[T]) Entry(def, current *space.Definition, v *T, stored []byte) (E
 
 // Encode returns the key, the lease and the fields of a value.
 func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
-	value, err := gocodec.Marshal(v)
+	if err := c.checkColumns(nil); err != nil {
+		return Entry{}, err
+	}
+	value, err := c.marshal(v)
 	if err != nil {
 		return Entry{}, err
 	}
@@ -108,7 +111,7 @@ func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ 
 	if e.Value, err = declared.Value(current, e.Key, e.Kind, value); err != nil || bytes.Equal(e.Value, value) {
 		return e, err
 	}
-	if err := gocodec.Unmarshal(e.Value, new(T)); err != nil {
+	if err := c.Plan.Unmarshal(e.Value, new(T)); err != nil {
 		return Entry{}, &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s could not read this entry in the types that space %q declares: %v", c.GoType, current.Name, err),
 			Hint: "give its fields the declared types",
@@ -127,11 +130,14 @@ func (c *Codec[T]) Decode(e space.Entry, v *T) error {
 	if e.Kind != space.KindFields {
 		return c.inEntry(e, &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"})
 	}
-	err := gocodec.Unmarshal(e.Value, v)
+	err := c.Plan.Unmarshal(e.Value, v)
 	if err != nil {
 		if value, ok := c.withTypedKey(e.Value); ok {
-			err = gocodec.Unmarshal(value, v)
+			err = c.Plan.Unmarshal(value, v)
 		}
+	}
+	if err == nil {
+		err = c.checkColumns(e.Value)
 	}
 	return c.inEntry(e, err)
 }

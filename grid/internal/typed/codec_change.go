@@ -24,12 +24,18 @@ type checkedParts struct {
 }
 
 func (c *checkedParts) amend(op *space.Op) error {
+	if err := c.layout.checkColumns(nil); err != nil {
+		return err
+	}
 	for _, part := range c.parts {
 		var err error
 		switch p := part.(type) {
 		case mutationPart:
 			err = c.mutate(op, p.asMutation())
 		case Condition:
+			if c.layout.Renames() {
+				p = Renamed(p, c.layout.StoredName)
+			}
 			if p = p.withDecimals(c.current); c.layout.Converts || p.args != nil {
 				p = p.bind(c.layout.Plan.Compared)
 			}
@@ -46,6 +52,7 @@ func (c *checkedParts) amend(op *space.Op) error {
 
 func (c *checkedParts) mutate(op *space.Op, m Mutation) error {
 	known := true
+	m.m.Field = c.layout.StoredName(m.m.Field)
 	if m.err == nil && c.layout.composite() && c.layout.isKeyField(m.m.Field) { // the space may not know its key fields
 		return errKeyChanges(m.m.Field)
 	}

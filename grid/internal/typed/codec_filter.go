@@ -280,6 +280,12 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder, zeros 
 // Bind returns a filter with its values in the stored form of the struct's fields. current is the space's
 // definition, or nil.
 func (l *Layout) Bind(current *space.Definition, f Filter) Filter {
+	if err := l.checkColumns(nil); err != nil {
+		return failedFilter{err}
+	}
+	if l.Renames() {
+		f = renamedFilter(f, l.StoredName)
+	}
 	if f = BindDecimals(current, f); !l.Converts && !hasArguments(f) && l.zeros == nil {
 		return f
 	}

@@ -103,8 +103,16 @@ func (l *Layout) readCheck(f reflect.StructField) error {
 	if !ok {
 		return nil
 	}
-	if _, err := predicate.Parse(condition); err != nil {
+	p, err := predicate.Parse(condition)
+	renamed := p
+	if err == nil {
+		renamed, err = p.Rename(l.StoredName)
+	}
+	if err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s: the check %q: %v", l.GoType, condition, err)}
+	}
+	if renamed != p {
+		condition = renamed.String()
 	}
 	name, _, _ := strings.Cut(f.Tag.Get(tagName), ",")
 	l.constraints = append(l.constraints, &layoutConstraint{Constraint: space.Constraint{Kind: space.Check, Name: name, Condition: condition}})

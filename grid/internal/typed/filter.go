@@ -82,6 +82,9 @@ func FilterFor(def *space.Definition, f Filter) (template, condition []byte, err
 	if f == nil {
 		return nil, nil, nil
 	}
+	if len(def.Aliases) > 0 {
+		f = renamedFilter(f, def.StoredName)
+	}
 	if f = BindDecimals(def, f); hasArguments(f) {
 		f = bindFilter(f, untypedBinder(def), nil)
 	}

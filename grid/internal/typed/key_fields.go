@@ -155,7 +155,7 @@ func (c *Codec[T]) keyOfStruct(def *space.Definition, v *T) any {
 	if !c.composite() && def.Routing == c.routingName {
 		return c.KeyOf(v)
 	}
-	value, err := gocodec.Marshal(v)
+	value, err := c.marshal(v)
 	if err != nil {
 		return spelledKey{err: err}
 	}

@@ -49,6 +49,12 @@ type Layout struct {
 	decimals []space.Field // those with the option decimal
 	zeros    zeroFields
 
+	// Stored has the top-level fields under the names in their tags. All else has the stored names, which differ for those
+	// in names: see rename.go.
+	Stored  []gocodec.StoredField
+	names   map[string]string
+	columns *columnCheck // nil unless the layout is that of an open space
+
 	Plan     *gocodec.Plan
 	Converts bool // constants in filters may need the stored form of their field
 	// declare and strict are the options of the struct as a whole.
@@ -67,7 +73,7 @@ type layoutPart struct {
 	path     string
 }
 
-// layouts caches layouts by reflect.Type, because handlers read and write structs on every call.
+// layouts caches layouts by reflect.Type or renamedKey, because handlers read and write structs on every call.
 var layouts sync.Map
 
 // layoutOf returns the layout of a struct type, which must not be modified. The error is
@@ -76,22 +82,26 @@ func layoutOf(t reflect.Type) (*Layout, error) {
 	if l, ok := layouts.Load(t); ok {
 		return l.(*Layout), nil
 	}
-	l, err := readLayout(t)
+	l, err := readLayout(t, nil)
 	if err == nil {
 		layouts.Store(t, l)
 	}
 	return l, err
 }
 
-func readLayout(t reflect.Type) (*Layout, error) {
-	l := &Layout{GoType: t, key: -1, auto: -1, routing: -1, lease: -1}
+// readLayout parses the tags of a struct. names is as Layout.names.
+func readLayout(t reflect.Type, names map[string]string) (*Layout, error) {
+	l := &Layout{GoType: t, names: names, key: -1, auto: -1, routing: -1, lease: -1}
 	if t.Kind() != reflect.Struct {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s is not a struct", t), Hint: "use a struct type, or a Batch for raw values"}
 	}
 	if err := l.walk(t, "", 0); err != nil {
 		return nil, err
 	}
-	l.Plan = gocodec.For(t)
+	l.Plan, l.Stored = gocodec.For(t).Renamed(names), gocodec.StoredFields(t)
+	if err := l.validateRenames(); err != nil {
+		return nil, err
+	}
 	l.Converts = l.Plan.Converts()
 	if err := l.encodeZeros(); err != nil {
 		return nil, err
@@ -124,6 +134,9 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, options := parseTag(f)
+		if prefix == "" {
+			name = l.StoredName(name)
+		}
 		if f.Name == "_" && prefix == "" {
 			l.declare = l.declare || slices.Contains(options, "declare")
 			l.strict = l.strict || slices.Contains(options, "strict")
@@ -256,17 +269,6 @@ func (x *layoutField) option(o string) error {
 		return x.refuse(optionsHint, "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
-	}
-	return nil
-}
-
-// was reads the tag option was.
-func (x *layoutField) was(former string) error {
-	switch {
-	case x.path != x.name:
-		return x.refuse("keep its stored name", "a field inside of another struct cannot be renamed")
-	case former == "" || former == x.name:
-		return x.refuse("write was=NAME, with the name that it had", "the option was names no other field")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (l *Layout) BindSorted(current *space.Definition, f Filter, orderBy string)
 	if orderBy == "" {
 		return l.Bind(current, f)
 	}
-	if steps := strings.Split(strings.TrimPrefix(orderBy, "-"), "."); !declared.DecimalAt(current, steps) {
+	if steps := strings.Split(strings.TrimPrefix(l.StoredOrder(orderBy), "-"), "."); !declared.DecimalAt(current, steps) {
 		if _, err := l.Plan.Compared(steps, "<", gocodec.Argument{}); err != nil {
 			return failedFilter{err}
 		}

@@ -47,6 +47,8 @@ type Update struct {
 	// Waits says what the provisioner is waiting for. It may be set in any state but UpdateRefused: the processes take
 	// time to follow an outcome.
 	Waits string `json:"waits,omitempty"`
+	// Warning says what could not be checked before the update began.
+	Warning string `json:"warning,omitempty"`
 }
 
 // phase is a step of a rollout. Its text is the Detail of a running update.

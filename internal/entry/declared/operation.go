@@ -15,6 +15,9 @@ import (
 // slices of op and never writes into them. The error is a *space.Error of CodeInvalid.
 // What is malformed is left for the partition's leader to refuse.
 func Conform(def *space.Definition, op *space.Op) (err error) {
+	if err := resolveAliases(def, op); err != nil {
+		return err
+	}
 	switch {
 	case def.Key == "" && len(def.KeyFields) == 0 && def.Routing == "" && len(def.Fields) == 0:
 	case op.Code == space.OpWrite:

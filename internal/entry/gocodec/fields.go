@@ -30,6 +30,7 @@ type structInfo struct {
 // structField is a stored field of a struct, or of a struct that it embeds.
 type structField struct {
 	name      string
+	was       string // the former name, which is read too
 	key       []byte // name, encoded
 	index     []int
 	goType    reflect.Type
@@ -61,7 +62,7 @@ func (p *Plan) readFields(outer []reflect.Type) {
 		name := cmp.Or(tag.Name, f.Name)
 		x := &structField{
 			name: name, key: msgp.AppendString(nil, name), index: f.Index, goType: f.Type, form: formOf(f),
-			omitEmpty: omitAll || tag.HasOption("omitempty"),
+			omitEmpty: omitAll || tag.HasOption("omitempty"), was: formerName(f),
 		}
 		if f.Anonymous && p.embed(f, x, tag, outer) {
 			continue
@@ -78,8 +79,21 @@ func (p *Plan) readFields(outer []reflect.Type) {
 	}
 }
 
+// formerName returns the argument of a field's tag option was, or "".
+func formerName(f reflect.StructField) string {
+	for _, option := range strings.Split(f.Tag.Get(TagName), ",")[1:] {
+		if was, ok := strings.CutPrefix(option, "was="); ok {
+			return was
+		}
+	}
+	return ""
+}
+
 func (p *Plan) add(x *structField) {
 	p.listed, p.byName[x.name] = append(p.listed, x), x
+	if x.was != "" && p.byName[x.was] == nil {
+		p.byName[x.was] = x
+	}
 	p.omits = p.omits || x.omitEmpty
 }
 

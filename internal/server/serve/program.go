@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/entry/evolution"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -50,15 +52,16 @@ func (p *Program) Command() *cobra.Command {
 	ours.Flags().StringVar(&p.app, "app", "", "address for the HTTP routes of the units, without the grid's TLS and logins (default: none)")
 	p.Settings.Register(ours.Flags())
 	p.Settings.ignores = p.ignoresVariable
-	// This flag is no setting, so it is not read from the environment or the file.
-	var printRules bool
+	// These flags are no settings, so they are not read from the environment or the file.
+	var printRules, printFields bool
 	actions := pflag.NewFlagSet("", pflag.ContinueOnError)
 	actions.BoolVar(&printRules, "print-rules", false, "print the rules that the user of a worker needs in a secured grid, one on each line, and exit")
+	actions.BoolVar(&printFields, evolution.Flag, false, "print the fields that the units store in their spaces, as JSON, and exit")
 	c := &cobra.Command{
 		Use: filepath.Base(os.Args[0]), Short: "Run a member of a grid, or a worker, with the processing units of this program",
 		Args: cobra.NoArgs, SilenceUsage: true, SilenceErrors: true,
 		PreRunE: func(*cobra.Command, []string) error {
-			if printRules {
+			if printRules || printFields {
 				return nil
 			}
 			if err := p.Settings.Load(); err != nil {
@@ -69,6 +72,9 @@ func (p *Program) Command() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if printRules {
 				return p.printRules(c.OutOrStdout())
+			}
+			if printFields {
+				return p.printFields(c.OutOrStdout())
 			}
 			return p.Settings.Explain(p.run(c.Context()))
 		},
@@ -98,6 +104,16 @@ func (p *Program) printRules(out io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// printFields prints what spacegrid unit update compares between two versions.
+func (p *Program) printFields(out io.Writer) error {
+	p.Begun = true
+	report := evolution.Report{Spaces: map[string]evolution.Space{}}
+	for _, u := range p.Units {
+		u.ReportFields(&report)
+	}
+	return json.NewEncoder(out).Encode(report)
 }
 
 // ignoresVariable reports whether a flag's variable is meant for another role. Members, workers and

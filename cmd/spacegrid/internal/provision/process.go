@@ -73,10 +73,7 @@ func startProcess(d stateDir, workDir string, info autoscale.Process, words, env
 	}
 	cmd := exec.Command(words[0], words[1:]...) //nolint:gosec,noctx // the operator's program, which must outlive this one
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles, cmd.SysProcAttr = workDir, log, log, []*os.File{record}, detached()
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(entry string) bool {
-		name, _, _ := strings.Cut(entry, "=")
-		return slices.Contains(operatorVariables, name)
-	}), versionVariable+"="+info.Version)
+	cmd.Env = append(programEnvironment(), versionVariable+"="+info.Version)
 	cmd.Env = append(cmd.Env, env...)
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -89,6 +86,14 @@ func startProcess(d stateDir, workDir string, info autoscale.Process, words, env
 		p.exit <- cmd.ProcessState.String()
 	}()
 	return p, nil
+}
+
+// programEnvironment returns the provisioner's variables without its login.
+func programEnvironment() []string {
+	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.Contains(operatorVariables, name)
+	})
 }
 
 // adoptProcesses returns the processes that an earlier provisioner has left running, and removes

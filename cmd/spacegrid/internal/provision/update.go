@@ -70,6 +70,9 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 	if err == nil && r.MembersFirst && version != u.From {
 		err = p.checkMembersFirst(version)
 	}
+	if err == nil && !r.Rollback && version != u.From {
+		u.Warning, err = p.checkFields(ctx, u.From, version)
+	}
 	switch {
 	case err != nil:
 		u.State, u.Detail = autoscale.UpdateRefused, err.Error()
@@ -88,7 +91,10 @@ func (p *provisioner) takeRequest(ctx context.Context) {
 			p.noteSchedules(ctx, r.Rollback)
 		}
 		p.rollout, p.rollingBack = autoscale.NewRollout(r, u.From, version), r.Rollback
-		p.rollout.Patience = stepLimit(p.newReadyWithin)
+		p.rollout.Patience, p.rollout.Warning = stepLimit(p.newReadyWithin), u.Warning
+		if u.Warning != "" {
+			p.sayf("warning: %s", u.Warning)
+		}
 	}
 }
 

@@ -53,14 +53,19 @@ func main() {
 	if flag.Bool("shop", false, "sell tickets"); slices.Contains(os.Args, "--shop") {
 		addShop(u, label)
 	}
+	flag.String("holds", "", "the version of the struct of holds, one of which every call rewrites")
+	useHold := addHolds(u)
+	if _, err := os.Stat("earlier"); err == nil && slices.Contains(os.Args, "--print-fields") {
+		os.Exit(2) // as a program of release 0.6.0 does
+	}
 	// The request is a time in milliseconds since 1970 before which the call does not end. With it,
 	// a caller can stand in for a dependency that serves only so many calls a second.
-	processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Handle(u, func(_ context.Context, notBefore int64) (string, error) {
+	processingunit.Service[int64, string]{Unit: "app", Name: "work"}.Handle(u, func(ctx context.Context, notBefore int64) (string, error) {
 		if *fault == "panic" && calls.Add(1)%10 == 0 {
 			panic("a bad version")
 		}
 		time.Sleep(max(50*time.Millisecond, time.Until(time.UnixMilli(notBefore))))
-		return *label, nil
+		return *label, useHold(ctx)
 	})
 	member.Main(u)
 }
