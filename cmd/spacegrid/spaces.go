@@ -300,6 +300,9 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 	line("lease", v.Lease)
 	line("group", v.Group)
 	line("routing", v.Routing)
+	for _, alias := range d.Aliases {
+		line("alias "+alias.Name, "stored as "+alias.Stored)
+	}
 	line("warning", v.Warning)
 	if d.Together {
 		t.Add("keys", "together in one partition")

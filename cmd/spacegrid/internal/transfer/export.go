@@ -103,6 +103,9 @@ func (a *app) exportFile(ctx context.Context, name, path string, values, consist
 	if def.Mode != space.Partitioned {
 		a.Notef("the file does not keep the mode: create a new space with --mode %s before you import into it", def.Mode)
 	}
+	for _, alias := range def.Aliases {
+		a.Notef("the file has the field %s as %s: a Go program that calls it %[1]s needs the tag option was=%[2]s for a new space", alias.Name, alias.Stored)
+	}
 	switch {
 	case def.Routing != "":
 		a.Notef("the file does not keep the routing: create a new space with --key %q --routing %q before you import into it", def.Key, def.Routing)

@@ -248,7 +248,7 @@ func (a *app) importFile(ctx context.Context, name, path string, f *importFlags)
 		return err
 	}
 	rows.def = &def
-	key := newKeySpec(f.key, def.Key)
+	key := newKeySpec(cmp.Or(f.key, keyFieldsFlag(&def)), def.Key)
 	if err := a.chooseTypes(rows, in, f, &def, key, set); err != nil {
 		return err
 	}

@@ -53,6 +53,17 @@ func newKeySpec(flag, keyField string) *keySpec {
 	return k
 }
 
+// keyFieldsFlag returns the value of --key that spells the KeyFields of a space, or "".
+func keyFieldsFlag(def *space.Definition) string {
+	steps := make([]string, len(def.KeyFields))
+	for i, name := range def.KeyFields {
+		if steps[i] = name; strings.ContainsAny(name, `,."`) {
+			steps[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+		}
+	}
+	return strings.Join(steps, ",")
+}
+
 // isName reports whether the key is the value of one top-level field, as far as is known.
 // Only such a field can be the key field of a space.
 func (k *keySpec) isName() bool { return !k.settled || k.parts == nil }
