@@ -22,12 +22,7 @@ func (tx *Tx) NewUUID() string {
 
 // home returns a partition of the group in which the transaction would best insert an entry. The state is nil if any will do.
 func (tx *Tx) home() (*control.State, space.PartitionID) {
-	var g *Grid
-	if s := tx.source.asGrid(); s != nil {
-		g = s.g
-	} else if s, ok := tx.source.(*groupSource); ok {
-		g = s.member
-	}
+	g := tx.gridHandle()
 	if g == nil {
 		return nil, 0
 	}
@@ -39,4 +34,15 @@ func (tx *Tx) home() (*control.State, space.PartitionID) {
 		return state, tx.order[0].partition
 	}
 	return nil, 0
+}
+
+// gridHandle returns the handle or the member that runs the transaction, or nil.
+func (tx *Tx) gridHandle() *Grid {
+	if s := tx.source.asGrid(); s != nil {
+		return s.g
+	}
+	if s, ok := tx.source.(*groupSource); ok {
+		return s.member
+	}
+	return nil
 }

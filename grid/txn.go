@@ -59,6 +59,9 @@ func WriteIn[T any](tx *Txn, spaceName string, v T) error {
 	if err != nil {
 		return err
 	}
+	if c.Draws(def, &v, nil) {
+		return (&Space[T]{g: tx.gridHandle(), def: *def, codec: c}).In(tx.Tx).Write(v)
+	}
 	e, err := c.Encode(def, &v)
 	if err != nil {
 		return err

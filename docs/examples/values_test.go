@@ -39,3 +39,15 @@ func Example_values() {
 	fmt.Println(large.Total, err)
 	// Output: 12.5 <nil>
 }
+
+type OrderLine struct {
+	Order int64 `grid:"order_id,key"`
+	No    int   `grid:"line_no,key"`
+	Qty   int   `grid:"qty"`
+}
+
+func Example_keys() {
+	key, err := grid.Key(OrderLine{Order: 5001, No: 3})
+	fmt.Println(string(key), err)
+	// Output: 5001:3 <nil>
+}

@@ -49,6 +49,16 @@ func TestTypedKeysOfTables(t *testing.T) {
 	_, err := seats.Write(s.bounded(), seat{Section: "c:", No: 1})
 	s.must(err)
 	s.wantInTable("SELECT string_agg(concat(section, no, sold), ' ' ORDER BY section) FROM seats", `a:\b7t c:1f`)
+
+	// The other ports take a missing key from the key fields.
+	own := spaceOf[seat](s, "own")
+	_, answer := s.http("POST", "own/entries", `{"section":"h:","no":1}`)
+	s.mentions(answer, `"key":"h\\::1"`)
+	_, answer = s.http("POST", "own/entries", `{"section":"h"}`)
+	s.mentions(answer, "which is a part of its key")
+	s.must(s.redis.Do(s.bounded(), "SPACE.WRITE", "own", "JSON", `{"section":"r","no":2}`).Err())
+	_, err = own.Read(s.bounded(), grid.Keys{"r", 2})
+	s.must(err)
 }
 
 type (

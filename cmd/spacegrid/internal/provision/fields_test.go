@@ -39,9 +39,10 @@ func TestUpdateKeepsFields(t *testing.T) {
 func TestUpdateOfAnEarlierRelease(t *testing.T) {
 	r := newRig(t, 1)
 	r.must(os.WriteFile(filepath.Join(r.dir, "earlier"), nil, 0o600))
-	r.declare("--holds, first", "instances: {min: 1}")
+	r.declare("", "instances: {min: 2}")
 	r.run("")
-	r.awaitCount(1)
-	r.declare("--holds, undeclared", "instances: {min: 1}")
+	r.awaitCount(2)
+	r.load(12, 0)
+	r.declare("--label, two", "instances: {min: 2}")
 	r.expect("unit update app", 0, "cannot report its stored fields")
 }

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 func must[T any](v T, err error) T {
@@ -147,6 +149,37 @@ func TestDrawnKeys(t *testing.T) {
 				c.Start(member)
 				c.Ready()
 			}
+		}
+	})
+}
+
+// A method draws the key of an order for its line, and a watch gets that line.
+func TestKeysInUnits(t *testing.T) {
+	type line struct {
+		Order int64  `grid:"order_id,key"`
+		Item  string `grid:"item,key,auto"`
+	}
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		buy, heard := processingunit.Method[slot, line]{Unit: "sale", Name: "buy"}, make(chan processingunit.Change[line], 8)
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("sale")
+			orders, lines := processingunit.Space[order](u, "orders"), processingunit.Space[line](u, "lines")
+			buy.Handle(u, func(_ context.Context, tx *grid.Tx, _ slot) (l line, err error) {
+				var o order
+				err = orders.In(tx).Insert(&o)
+				l.Order = o.ID
+				err = errors.Join(err, lines.In(tx).Insert(&l))
+				return l, err
+			})
+			processingunit.Watch(u, "audit", lines, func(_ context.Context, change processingunit.Change[line]) error {
+				heard <- change
+				return nil
+			}, processingunit.WorkOptions{})
+			return u
+		})
+		l := must(buy.Call(t.Context(), c.Dial(), slot{Room: "a"}))
+		if change := <-heard; l.Order != 1 || len(l.Item) != 36 || change.Value != l || change.Key != "1:"+l.Item {
+			t.Errorf("the method has written %+v, and the watch got %+v", l, change)
 		}
 	})
 }
