@@ -10,9 +10,7 @@ import (
 // Decode converts an entry of the space to a T, as a read does. Use it instead of [Unmarshal] for the entries of
 // [Grid.Watch] and other untyped calls, because only the space knows the stored name of a renamed field.
 func (s *Space[T]) Decode(e Entry) (v T, err error) {
-	if s.g == nil {
-		err = Unmarshal(e.Value, &v)
-	} else {
+	if err = s.checkOpen(); err == nil {
 		err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
 	}
 	return v, err

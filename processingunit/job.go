@@ -150,6 +150,9 @@ func decodeIn[T any](s *grid.Space[T], e grid.Entry) (v T, err error) {
 	if e.Kind != grid.Fields {
 		return v, unfitError{grid.ErrWrongKind}
 	}
+	if _, empty := any(v).(struct{}); empty { // the jobs of OnRejected, whose space is not opened
+		return v, nil
+	}
 	e.Value = jobstate.Strip(e.Value)
 	if v, err = s.Decode(e); err != nil {
 		return v, unfitError{err}
