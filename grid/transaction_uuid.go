@@ -1,10 +1,8 @@
 package grid
 
 import (
-	"crypto/rand"
-	"encoding/hex"
-
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -15,7 +13,7 @@ import (
 func (tx *Tx) NewUUID() string {
 	state, home := tx.home()
 	for {
-		id := drawUUID()
+		id := handle.DrawUUID()
 		if state == nil || state.Table[space.PartitionOf(id[:], len(state.Table))] == state.Table[home] {
 			return string(id[:])
 		}
@@ -24,12 +22,7 @@ func (tx *Tx) NewUUID() string {
 
 // home returns a partition of the group in which the transaction would best insert an entry. The state is nil if any will do.
 func (tx *Tx) home() (*control.State, space.PartitionID) {
-	var g *Grid
-	if s := tx.source.asGrid(); s != nil {
-		g = s.g
-	} else if s, ok := tx.source.(*groupSource); ok {
-		g = s.member
-	}
+	g := tx.gridHandle()
 	if g == nil {
 		return nil, 0
 	}
@@ -43,14 +36,13 @@ func (tx *Tx) home() (*control.State, space.PartitionID) {
 	return nil, 0
 }
 
-// drawUUID returns the text of a UUID of version 4 (RFC 9562).
-func drawUUID() (text [36]byte) {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	out := hex.AppendEncode(text[:0], b[:4])
-	for _, part := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
-		out = hex.AppendEncode(append(out, '-'), part)
+// gridHandle returns the handle or the member that runs the transaction, or nil.
+func (tx *Tx) gridHandle() *Grid {
+	if s := tx.source.asGrid(); s != nil {
+		return s.g
 	}
-	return text
+	if s, ok := tx.source.(*groupSource); ok {
+		return s.member
+	}
+	return nil
 }

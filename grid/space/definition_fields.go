@@ -30,7 +30,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.Columns)
-	b = d.appendSQLTypes(d.appendConstraints(b))
+	b = d.appendSQLTypes(d.appendAliases(d.appendConstraints(b)))
 	return append(b, d.Extra...)
 }
 
@@ -70,6 +70,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
 			d.KeyFields = value.names()
+		case fieldAliases:
+			d.Aliases = value.aliases()
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -86,7 +88,7 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
-	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes():
+	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes(), len(d.Aliases) > 0:
 		return LevelConstraints
 	case d.Source.Columns != Columns{}:
 		return LevelTables
@@ -114,7 +116,7 @@ func (d *Definition) Bare() Definition {
 	bare.Source, bare.LargeHashes, bare.Together = Source{}, false, false
 	bare.MemoryLimit, bare.Evict, bare.SharedLimit = d.archiveLimit(), EvictToArchive, false
 	bare.Constraints, bare.KeyFields = nil, nil
-	bare.Fields = d.listedFields()
+	bare.Fields, bare.Aliases = d.listedFields(), nil
 	return bare
 }
 

@@ -19,18 +19,28 @@ import (
 // package comment describes them.
 const tagName = gocodec.TagName
 
+// optionsHint lists the tag options.
+const optionsHint = "key, auto, routing, group, lease, index, index=name:n, ordered, unique, notnull, maxlen=n, references=space, ondelete=action, " +
+	"was=name, optional, omitempty, orzero, text, number, decimal, date, json or nullable"
+
 // maxLayoutDepth limits how deep nested structs are inspected.
 const maxLayoutDepth = 8
 
 // Layout is the parsed form of a struct type's tags.
 type Layout struct {
 	GoType  reflect.Type
-	key     int // field of the struct; -1 if there is none
+	key     int // field of the struct; -1 for a composite key
+	auto    int // -1 if there is none, as for the next two
 	routing int
 	lease   int
-	keyName string
+	keyName string // as space.Definition.Key
+	keys    []keyField
+	// keyParts names the fields that spell a key after its {tag}.
+	keyParts []string
 	// names of fields, empty if there is none
 	routingName, groupName string
+
+	constraints []*layoutConstraint
 
 	indexes []*layoutIndex
 	fields  []space.Field // every stored field, with the type that a filter may compare it with
@@ -38,6 +48,12 @@ type Layout struct {
 	declared []space.Field
 	decimals []space.Field // those with the option decimal or an SQL type
 	zeros    zeroFields
+
+	// Stored has the top-level fields under the names in their tags. All else has the stored names, which differ for those
+	// in names: see rename.go.
+	Stored  []gocodec.StoredField
+	names   map[string]string
+	columns *columnCheck // nil unless the layout is that of an open space
 
 	Plan     *gocodec.Plan
 	Converts bool // constants in filters may need the stored form of their field
@@ -57,7 +73,7 @@ type layoutPart struct {
 	path     string
 }
 
-// layouts caches layouts by reflect.Type, because handlers read and write structs on every call.
+// layouts caches layouts by reflect.Type or renamedKey, because handlers read and write structs on every call.
 var layouts sync.Map
 
 // layoutOf returns the layout of a struct type, which must not be modified. The error is
@@ -66,28 +82,35 @@ func layoutOf(t reflect.Type) (*Layout, error) {
 	if l, ok := layouts.Load(t); ok {
 		return l.(*Layout), nil
 	}
-	l, err := readLayout(t)
+	l, err := readLayout(t, nil)
 	if err == nil {
 		layouts.Store(t, l)
 	}
 	return l, err
 }
 
-func readLayout(t reflect.Type) (*Layout, error) {
-	l := &Layout{GoType: t, key: -1, routing: -1, lease: -1}
+// readLayout parses the tags of a struct. names is as Layout.names.
+func readLayout(t reflect.Type, names map[string]string) (*Layout, error) {
+	l := &Layout{GoType: t, names: names, key: -1, auto: -1, routing: -1, lease: -1}
 	if t.Kind() != reflect.Struct {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s is not a struct", t), Hint: "use a struct type, or a Batch for raw values"}
 	}
 	if err := l.walk(t, "", 0); err != nil {
 		return nil, err
 	}
-	l.Plan = gocodec.For(t)
+	l.Plan, l.Stored = gocodec.For(t).Renamed(names), gocodec.StoredFields(t)
+	if err := l.validateRenames(); err != nil {
+		return nil, err
+	}
 	l.Converts = l.Plan.Converts()
 	if err := l.encodeZeros(); err != nil {
 		return nil, err
 	}
-	if l.key < 0 {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s has no key", t), Hint: "tag one field with `grid:\"name,key\"`"}
+	if err := l.settleKey(); err != nil {
+		return nil, err
+	}
+	if err := l.validateChecks(); err != nil {
+		return nil, err
 	}
 	for _, ix := range l.indexes {
 		slices.SortFunc(ix.parts, func(a, b layoutPart) int { return cmp.Compare(a.position, b.position) })
@@ -111,9 +134,15 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, options := parseTag(f)
+		if prefix == "" {
+			name = l.StoredName(name)
+		}
 		if f.Name == "_" && prefix == "" {
 			l.declare = l.declare || slices.Contains(options, "declare")
 			l.strict = l.strict || slices.Contains(options, "strict")
+			if err := l.readCheck(f); err != nil {
+				return err
+			}
 		}
 		if !f.IsExported() && !f.Anonymous {
 			continue
@@ -134,7 +163,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 		if !f.IsExported() {
 			continue
 		}
-		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i, form: form}
+		at := &layoutField{l: l, f: f, name: name, path: prefix + name, top: depth == 0, i: i, form: form, options: options}
 		for _, o := range options {
 			if err := at.option(o); err != nil {
 				return err
@@ -182,7 +211,9 @@ type layoutField struct {
 	top        bool // not inside of another struct
 	i          int
 	form       gocodec.Form
-	index      *layoutIndex // the index most recently named in the tag
+	options    []string
+	index      *layoutIndex      // the index most recently named in the tag
+	reference  *layoutConstraint // the foreign key, likewise
 }
 
 func (x *layoutField) refuse(hint, format string, args ...any) error {
@@ -196,7 +227,13 @@ func (x *layoutField) option(o string) error {
 	}
 	switch word {
 	case "key":
-		return x.assignRole(&x.l.key, &x.l.keyName, "key", keyable(x.f.Type), keyHint)
+		return x.key()
+	case "auto":
+		return x.auto()
+	case "unique", "notnull", "maxlen", "references", "ondelete":
+		return x.constraint(word, argument)
+	case "was":
+		return x.was(argument)
 	case "routing":
 		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice && !byteArray(x.f.Type), "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 	case "group":
@@ -225,13 +262,13 @@ func (x *layoutField) option(o string) error {
 		return x.decimal(argument)
 	case "uuid", "enum", "timeofday":
 		return x.sqlType(word, argument)
-	case "omitempty":
+	case "omitempty", "optional":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]
 	switch {
 	case !isForm:
-		return x.refuse("key, routing, group, lease, index, index=name:n, ordered, omitempty, orzero, text, number, decimal, date, uuid, timeofday, enum=a|b, json or nullable", "unknown tag option %q", o)
+		return x.refuse(optionsHint, "unknown tag option %q", o)
 	case x.form != gocodec.Form(word):
 		return x.refuse("it is for "+needs+", and excludes the other forms", "the option %s does not apply to %s", word, x.f.Type)
 	}
@@ -293,7 +330,10 @@ func (x *layoutField) indexed(argument string) error {
 // Definition returns the definition of a space of such entries.
 func (l *Layout) Definition(name string) (space.Definition, error) {
 	def := space.Definition{Name: name, Shape: space.ShapeFields, Key: l.keyName, Routing: l.routingName, Group: l.groupName}
-	def.Fields = l.declaredFields()
+	def.Fields, def.Constraints = l.declaredFields(), l.namedConstraints(name)
+	if len(l.keyParts) > 1 {
+		def.KeyFields = slices.Clone(l.keyParts)
+	}
 	for _, ix := range l.indexes {
 		x := space.Index{Name: ix.name, Ordered: ix.sorted != ""}
 		for _, p := range ix.parts {
