@@ -35,7 +35,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	if again {
 		return fmt.Errorf("processingunit: unit %q is deployed already", u.name)
 	}
-	err := u.setUp(ctx, g)
+	err := u.setUp(ctx, g, !handles)
 	if err == nil {
 		engine.Host(g).Deployments.Step(u.name, "it runs its OnReady hooks")
 		err = u.runReadyHooks(ctx, g)
@@ -59,6 +59,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 	if err != nil {
 		u.mu.g, u.mu.deploying = nil, false
 		u.closeViews()
+		u.tables.presence.Leave(ctx)
 		engine.Host(g).Deployments.Step(u.name, "its deployment has failed")
 		return err
 	}
@@ -69,12 +70,12 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 
 // setUp creates what the unit needs in the grid. Every step is idempotent, so any process may
 // repeat it.
-func (u *Unit) setUp(ctx context.Context, g *grid.Grid) error {
+func (u *Unit) setUp(ctx context.Context, g *grid.Grid, worker bool) error {
 	engine.Host(g).Deployments.Step(u.name, "it waits for the grid")
 	if err := engine.Router(g).Ready(ctx); err != nil {
 		return err
 	}
-	for _, step := range u.setups {
+	for _, step := range append(u.tableSetups(worker), u.setups...) {
 		engine.Host(g).Deployments.Step(u.name, "it opens its spaces")
 		err := step(ctx, g)
 		for isTransient(err) && sleep(ctx, retryPause) {
@@ -166,6 +167,7 @@ func (u *Unit) Drain() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closeViews()
+	u.tables.presence.Leave(context.Background())
 }
 
 // closeViews closes the views that the unit has opened. The caller holds u.mu.

@@ -8,6 +8,8 @@
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.
 //
+// A [Table] is a space that is connected to a table of a database.
+//
 // A unit also declares what else its functions use: a [Structure], a [Lock], a [RateLimit], and calls with
 // [Method.From]. [Unit.WorkerRules] derives from the declarations what a worker needs in a secured grid.
 //

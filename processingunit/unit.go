@@ -73,6 +73,9 @@ type Config struct {
 	// itself if the call is for a hot key, takes less than about 50 microseconds, or needs a right that the worker lacks.
 	// Set it on members and workers alike. It needs a grid at level 18.
 	MethodsOnWorkers bool
+	// Publication names a publication of the database for the reader of the unit's tables, if the role cannot create its
+	// own. It must have all tables that are followed, and cannot be changed later.
+	Publication string
 	// Version is the application's own version. It is shown in the list of instances.
 	Version string
 }
@@ -106,6 +109,7 @@ type Unit struct {
 	setups   []func(context.Context, *grid.Grid) error
 	workers  []func(*workerPool)
 	instance instanceParts
+	tables   tableParts
 	// signatures are the types of the handlers and services.
 	signatures []signature
 
@@ -215,7 +219,7 @@ func View[T any](u *Unit, name string, o grid.ViewOptions) *grid.View[T] {
 	v := new(grid.View[T])
 	u.add("view", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenView[T](u.openingView(ctx, g, name), g, name, o)
+			opened, err := grid.OpenView[T](u.openingView(u.openingTable(ctx, name), g, name), g, name, o)
 			if err == nil {
 				*v = *opened
 				u.mu.Lock()

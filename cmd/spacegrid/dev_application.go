@@ -22,6 +22,8 @@ const (
 	// postgresFile is the apply file of --postgres, and postgresVariable where it finds the connection string.
 	postgresFile     = "postgres.yaml"
 	postgresVariable = "DATABASE_URL"
+	// databaseVariable stands for a member's flag --database.
+	databaseVariable = "SPACEGRID_DATABASE"
 )
 
 const devHelp = `Without DIR, run one member that keeps its data in memory, with all ports on loopback.
@@ -33,16 +35,20 @@ in DIR/.spacegrid/data, also for the next run; delete that directory to start ag
 
 The flags of a member are passed on to the program, and so is everything after --.
 
---postgres sets DATABASE_URL for the program, and applies DIR/postgres.yaml, which declares
-its sinks and readers. They stay in the grid's data: in a later run without the flag they
-wait for the database, until you remove them.`
+Without --postgres, the tables that the application declares are ordinary spaces. With it,
+they are those of that database, and the data is in DIR/.spacegrid/data-postgres. The
+program finds the connection string in DATABASE_URL.
+
+If there is a file DIR/postgres.yaml, --postgres applies it, and keeps the usual directory.
+Its sinks and readers stay in the grid's data: in a later run without the flag they wait
+for the database, until you remove them.`
 
 // applicationFlags are the flags of dev that need a directory.
 type applicationFlags struct{ app, postgres string }
 
 func (f *applicationFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&f.app, "app", "127.0.0.1:8080", "with DIR: address for the application's own HTTP routes")
-	c.Flags().StringVar(&f.postgres, "postgres", "", "with DIR: connection string of a PostgreSQL database, for the sinks and readers in DIR/"+postgresFile)
+	c.Flags().StringVar(&f.postgres, "postgres", "", "with DIR: connection string of a PostgreSQL database, for the application's tables, and the sinks and readers in DIR/"+postgresFile)
 }
 
 // checkDevArgs allows nothing, or a directory and the arguments of its program.
@@ -71,7 +77,12 @@ func (a *app) runApplication(c *cobra.Command, f *applicationFlags, dir string, 
 		return err
 	}
 	flag := func(name string) string { return c.Flags().Lookup(name).Value.String() }
-	data, err := filepath.Abs(cmp.Or(flag("dir"), filepath.Join(dir, stateDir, "data")))
+	dataName, applyFile := "data", cmp.Or(flag("apply"), filepath.Join(dir, postgresFile))
+	_, noApplyFile := os.Stat(applyFile)
+	if f.postgres != "" && noApplyFile != nil {
+		dataName = "data-postgres" // a table is loaded only into an empty space
+	}
+	data, err := filepath.Abs(cmp.Or(flag("dir"), filepath.Join(dir, stateDir, dataName)))
 	if err != nil {
 		return err
 	}
@@ -80,12 +91,8 @@ func (a *app) runApplication(c *cobra.Command, f *applicationFlags, dir string, 
 		Args:   []string{"--name=dev", "--dir=" + data, "--drain-delay=0s", "--app=" + f.app},
 		Ignore: []string{data, filepath.Join(abs, "bin"), filepath.Join(abs, "data")}, // the last is that of unit run
 	}
-	if f.postgres != "" {
-		file := cmp.Or(flag("apply"), filepath.Join(dir, postgresFile))
-		if _, err := os.Stat(file); err != nil {
-			return cli.Usagef("--postgres needs a file that declares the sinks and readers, as spacegrid new writes it: %w", err)
-		}
-		run.Args, run.Env = append(run.Args, "--apply="+file), []string{postgresVariable + "=" + f.postgres}
+	if run.Env = f.environment(); f.postgres != "" && noApplyFile == nil {
+		run.Args = append(run.Args, "--apply="+applyFile)
 	}
 	given, err := memberArgs(c.LocalNonPersistentFlags())
 	if err != nil {
@@ -98,6 +105,14 @@ func (a *app) runApplication(c *cobra.Command, f *applicationFlags, dir string, 
 	}
 	a.Notef("data         %s", data)
 	return rebuild.Run(c.Context(), run)
+}
+
+// environment returns the variables that name the program's database. A flag would be refused by a program of an earlier release.
+func (f *applicationFlags) environment() []string {
+	if f.postgres == "" {
+		return []string{databaseVariable + "=" + cmp.Or(os.Getenv(databaseVariable), "none")}
+	}
+	return []string{postgresVariable + "=" + f.postgres, databaseVariable + "=env:" + postgresVariable}
 }
 
 func hasGoFile(entries []os.DirEntry) bool {

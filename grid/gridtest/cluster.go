@@ -128,6 +128,7 @@ func (c *Cluster) open(member int) {
 	}
 	g, err := grid.Open(context.WithoutCancel(c.t.Context()), config)
 	c.check(err)
+	g.Host().Database.None = true
 	c.members[member] = g
 	c.deployLater(g, units)
 }

@@ -9,7 +9,7 @@ import (
 
 // Deploy deploys a unit on every running member, and on each member that starts later. It calls
 // newUnit once per member. Under [Run], the unit's leases, pauses and schedules use the virtual
-// clock, which starts at midnight UTC on 1 January 2000.
+// clock, which starts at midnight UTC on 1 January 2000. Its tables are ordinary spaces.
 func (c *Cluster) Deploy(newUnit func() *processingunit.Unit) {
 	c.t.Helper()
 	c.units = append(c.units, newUnit)

@@ -40,6 +40,7 @@ type Flags struct {
 	logLevel   string
 	logFormat  string
 	applyFile  string
+	database   string
 	zoneNode   string
 	origins    []string
 	app        string         // the address for the routes of units; empty: none
@@ -108,6 +109,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	p.StringVar(&f.logFormat, "log-format", logText, "text, or json for one object per line")
 	p.StringVar(&f.applyFile, "apply", "", "YAML `file` with spaces, users, sinks, backups and scale settings, applied once the cluster is formed and whenever it changes; nothing is pruned")
+	p.StringVar(&f.database, "database", "", "where the connection string for the tables of units is: env:NAME or file:PATH; none keeps them as ordinary spaces")
 	p.StringVar(&f.zoneNode, "zone-from-node", "", "Kubernetes `node` whose label "+zoneLabel+" is the zone, unless --zone is set")
 	if err := p.MarkHidden("clock"); err != nil {
 		panic(err) // there is no such flag
@@ -139,7 +141,7 @@ func (f *Flags) complete(addresses func() error) error {
 	if f.Config.Expect < 1 {
 		return usagef("--expect %d: a cluster is formed by 1 member or more", f.Config.Expect)
 	}
-	if err := cmp.Or(f.checkLimits(), f.departure.check()); err != nil {
+	if err := cmp.Or(f.checkLimits(), f.departure.check(), f.checkDatabase()); err != nil {
 		return err
 	}
 	for _, origin := range f.origins {

@@ -189,6 +189,7 @@ func (p *Process) run(ctx context.Context, open func(*slog.Logger) (*grid.Grid, 
 	ctx, stopWatching := p.untilReleased(ctx, g, log)
 	defer stopWatching()
 	defer p.monitor(ctx, g)()
+	defer p.keepTables(ctx, g, log)()
 	if p.Opened != nil {
 		if err := p.Opened(ctx, g); err != nil {
 			return errors.Join(err, ports.closeListeners())

@@ -16,7 +16,7 @@ import (
 
 // Readers returns the kinds of readers that every member program knows.
 func Readers() map[string]source.Kind {
-	return map[string]source.Kind{Postgres: pgreader.Kind(loadDSN)}
+	return map[string]source.Kind{Postgres: pgreader.Kind(LoadDSN)}
 }
 
 // SecuredReaders is [Readers] for a member of a secured grid, where the settings of a reader may
@@ -26,14 +26,14 @@ func SecuredReaders(secrets string) map[string]source.Kind {
 		if path, isFile := strings.CutPrefix(from, "file:"); isFile && !Below(secrets, path) {
 			return "", fmt.Errorf("a secured grid reads connection strings only from files below %s (put it there, or start the members with --secrets-dir)", secrets)
 		}
-		return loadDSN(from)
+		return LoadDSN(from)
 	})}
 }
 
 // PlanReader returns the settings of a reader for tables of a PostgreSQL database, as YAML. from
 // says where the connection string is: env:NAME or file:path.
 func PlanReader(ctx context.Context, from string, tables []string, owner source.Owner) (string, error) {
-	dsn, err := loadDSN(from)
+	dsn, err := LoadDSN(from)
 	if err != nil {
 		return "", err
 	}
@@ -67,7 +67,8 @@ func readerWhere(config func() string) func(space string) string {
 	}
 }
 
-func loadDSN(from string) (string, error) {
+// LoadDSN returns the connection string at env:NAME or file:path.
+func LoadDSN(from string) (string, error) {
 	dsn, err := postgres.LoadDSN(from, os.LookupEnv)
 	return string(dsn), err
 }

@@ -59,6 +59,14 @@ func (d *Deployments) Pending(each func(unit, step string)) {
 	}
 }
 
+// Database is what a member does with the tables that units declare. With the zero value, they fail the deployment.
+type Database struct {
+	// None makes them ordinary spaces.
+	None bool
+	// Reconcile answers the instances of a unit that wait for their tables: see package unittables.
+	Reconcile func(ctx context.Context, unit string) error
+}
+
 type reopeningKey struct{}
 
 // WithReopening returns a context whose views and eventual spaces are opened again after they have ended, for example

@@ -29,6 +29,8 @@ type Host struct {
 	Starting func() error
 	// Deployments are the units that a member still has to deploy after its start.
 	Deployments Deployments
+	// Database is set before any unit is deployed.
+	Database Database
 
 	mu       sync.Mutex
 	log      *slog.Logger

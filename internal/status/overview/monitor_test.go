@@ -85,6 +85,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"query-partial unit shop": func(_ *View, m *Member) {
 			m.sample.Partial = []PartialQuery{{Unit: "shop", Function: "handler sell", Space: "orders"}}
 		},
+		"table-misfit unit shop": func(_ *View, m *Member) { m.sample.Misfits = []Misfit{{Unit: "shop", Problem: "no column", More: 1}} },
 		"sink-paused sink shop": func(v *View, m *Member) {
 			v.Sinks[0].Paused, m.sample.Sinks[0].Alarms = true, []string{"away", "behind"}
 		},

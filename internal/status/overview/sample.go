@@ -38,6 +38,8 @@ type Sample struct {
 	ApplyError string `json:"apply_error,omitempty"`
 	// Partial has the recent partial queries of the member and its workers.
 	Partial []PartialQuery `json:"partial,omitempty"`
+	// Misfits has the units that no longer fit their tables.
+	Misfits []Misfit `json:"misfits,omitempty"`
 	// MissingQueues are the spaces that do not exist, although the member or its workers claim jobs from them.
 	MissingQueues []string `json:"missing_queues,omitempty"`
 	// Limited has the memory limits at which writes are refused, because their policy is noeviction.

@@ -1,0 +1,153 @@
+package unittables
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+)
+
+// Space has the declarations of instances, and the state of each unit.
+const Space = "spacegrid.tables"
+
+const (
+	stateSuffix = "/state"
+	memberInfix = "/member/"
+	workerInfix = "/worker/"
+)
+
+// Settings are those of a table in its reader.
+type Settings struct {
+	Table      string        `json:"table"`
+	Space      string        `json:"space"`
+	Owner      source.Owner  `json:"owner"`
+	Where      string        `json:"where,omitempty"`
+	OnMiss     bool          `json:"on_miss,omitempty"`
+	Lease      time.Duration `json:"lease_ns,omitempty"`
+	SQLColumns []string      `json:"sql_columns,omitempty"`
+	IDReserve  int           `json:"id_reserve,omitempty"`
+	NoFollow   bool          `json:"no_follow,omitempty"`
+}
+
+func (s *Settings) writes() bool { return s.Owner != source.OwnerDatabase }
+
+func (s *Settings) equal(o *Settings) bool {
+	return s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
+		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow
+}
+
+// Table is one declaration of a unit.
+type Table struct {
+	Settings
+	Struct tablefit.Struct `json:"struct"`
+}
+
+func (t *Table) compare(catalog *tablefit.Table) []string {
+	return tablefit.Compare(&t.Struct, t.Table, catalog, t.writes())
+}
+
+// Unit is what one version of a unit declares.
+type Unit struct {
+	Name   string  `json:"unit"`
+	Tables []Table `json:"tables"`
+	// Publication is as in the settings of a reader.
+	Publication string `json:"publication,omitempty"`
+}
+
+// instance is the entry of one process.
+type instance struct {
+	Unit
+	// Admitted is false while the process waits for an answer.
+	Admitted bool `json:"admitted,omitempty"`
+
+	key    string
+	worker bool
+}
+
+// state is the entry of a unit.
+type state struct {
+	// NoDatabase says that the members keep the tables as ordinary spaces.
+	NoDatabase  bool             `json:"no_database,omitempty"`
+	Publication string           `json:"publication,omitempty"`
+	Tables      map[string]bound `json:"tables,omitempty"` // by space
+	// Answers has the problems of instances that wait, by their keys. One without any is admitted.
+	Answers map[string][]string `json:"answers,omitempty"`
+}
+
+// bound is a table that a reader has.
+type bound struct {
+	Settings
+	Catalog tablefit.Table `json:"catalog"`
+	// Follow and Columns are settings that were derived from the database.
+	Follow  bool     `json:"follow,omitempty"`
+	Columns []string `json:"columns,omitempty"`
+	// Foreign says that the reader is not the unit's own.
+	Foreign bool `json:"foreign,omitempty"`
+}
+
+// WorkerRules returns what a worker of a unit with tables needs of Space in a secured grid.
+func WorkerRules(unit string) access.Rules {
+	return access.Rules{{Right: access.Read, Name: Space, Prefix: unit + stateSuffix}, {Right: access.Write, Name: Space, Prefix: unit + workerInfix}}
+}
+
+func createSpace(ctx context.Context, g *grid.Grid) error {
+	_, err := g.Describe(ctx, Space)
+	if errors.Is(err, grid.ErrNoSpace) {
+		_, err = g.CreateSpace(ctx, space.Definition{Name: Space, Shape: space.ShapeBytes})
+	}
+	return err
+}
+
+// readState returns a zero state for a unit that has none.
+func readState(ctx context.Context, g *grid.Grid, unit string) (s state, _ error) {
+	def, err := g.Describe(ctx, Space)
+	if err != nil {
+		return s, err
+	}
+	b := g.NewBatch()
+	at := b.Get(def.ID, []byte(unit+stateSuffix))
+	if err := g.Run(ctx, b); err != nil {
+		return s, err
+	}
+	e, err := b.Entry(at)
+	if errors.Is(err, grid.ErrNotFound) {
+		return s, nil
+	} else if err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(e.Value, &s); err != nil {
+		return s, fmt.Errorf("entry %s of space %s is malformed, so delete it: %w", e.Key, Space, err)
+	}
+	return s, nil
+}
+
+func write[T state | instance](ctx context.Context, g *grid.Grid, key string, v *T, lease time.Duration) error {
+	value, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return do(ctx, g, space.Op{Code: space.OpWrite, Key: []byte(key), Kind: space.KindBytes, Value: value, Lease: lease})
+}
+
+func do(ctx context.Context, g *grid.Grid, op space.Op) error {
+	def, err := g.Describe(ctx, Space)
+	if err != nil {
+		return err
+	}
+	b := g.NewBatch()
+	op.Space = def.ID
+	at := b.Do(op)
+	if err := g.Run(ctx, b); err != nil {
+		return err
+	}
+	_, err = b.Result(at)
+	return err
+}
