@@ -14,19 +14,24 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/gotool"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/scaffold"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // cloneDir is set by the linker in make install, whose program has no source paths.
 var cloneDir string
 
 func (a *app) newCommand() *cobra.Command {
-	var source string
+	var sourcePath, database, owner string
 	c := &cobra.Command{
-		Use:        "new NAME",
+		Use:        "new NAME [--from DSN [TABLE...]]",
 		SuggestFor: []string{"init", "create"},
 		Short:      "Write a small application to start from",
 		Long: `Write a small application into the directory NAME, which must be absent or empty. It has a
 method, a view, a job, a live page and tests. spacegrid dev NAME runs it. Both need Go.
+
+With --from, the application is for tables of a PostgreSQL database instead. It has a struct
+for each, with tags for its keys and constraints, and a test. Without TABLE, it has all tables
+that can be used, and the others are named. The connection string is written to no file.
 
 The application gets the Spacegrid module from where this command came from:
 
@@ -37,16 +42,30 @@ The application gets the Spacegrid module from where this command came from:
 
 Other modules are downloaded as usual. If that fails, nothing is written.`,
 		Example: `  spacegrid new shop
-  spacegrid dev shop`,
-		Args: cobra.ExactArgs(1),
+  spacegrid dev shop
+  spacegrid new sales --from env:DATABASE_URL orders order_lines
+  spacegrid dev sales --postgres "$DATABASE_URL"`,
+		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			dir := args[0]
-			if _, err := scaffold.Name(dir); err != nil {
+			name, err := scaffold.Name(dir)
+			switch {
+			case err != nil:
 				return cli.Usagef("%w", err)
+			case database == "" && (len(args) > 1 || c.Flags().Changed("owner") || c.Flags().Changed("from")):
+				return cli.Usagef("tables and --owner need --from with a connection string")
+			case !scaffold.ValidOwner(source.Owner(owner)):
+				return cli.Usagef("--owner is grid, database or shared")
 			}
-			from, err := findSource(source)
-			if err = cmp.Or(gotool.Check(), err); err == nil {
-				err = scaffold.Create(c.Context(), dir, from)
+			from, err := findSource(sourcePath)
+			var files map[string][]byte
+			if err = cmp.Or(gotool.Check(), err); err == nil && database == "" {
+				files, err = scaffold.Starter(name)
+			} else if err == nil {
+				files, err = a.filesForTables(c.Context(), name, database, args[1:], source.Owner(owner))
+			}
+			if err == nil {
+				err = scaffold.Create(c.Context(), dir, files, from)
 			}
 			if err != nil {
 				return fmt.Errorf("nothing was written: %w", err)
@@ -55,11 +74,17 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 			if work, _ := gotool.Run(c.Context(), dir, nil, "env", "GOWORK"); bytes.HasSuffix(bytes.TrimSpace(work), []byte("go.work")) {
 				a.Notef("it is in a workspace, so first run: go work use %s", dir)
 			}
-			a.Notef("run it with: spacegrid dev %s", dir)
+			if database == "" {
+				a.Notef("run it with: spacegrid dev %s", dir)
+			} else {
+				a.Notef("run it with: spacegrid dev %s --postgres CONNECTION_STRING", dir)
+			}
 			return nil
 		},
 	}
-	c.Flags().StringVar(&source, "source", "", "directory of a clone of Spacegrid, or the source file of a release archive (default: where this command came from)")
+	c.Flags().StringVar(&database, "from", "", "write structs for the tables of this PostgreSQL database: a connection string, env:NAME or file:PATH")
+	c.Flags().StringVar(&owner, "owner", string(source.OwnerGrid), "with --from, who writes the tables: grid, database or shared")
+	c.Flags().StringVar(&sourcePath, "source", "", "directory of a clone of Spacegrid, or the source file of a release archive (default: where this command came from)")
 	return c
 }
 

@@ -30,7 +30,7 @@ func TestPythonClient(t *testing.T) {
 		PATH=$tools/bin:$PATH
 		pip install --quiet `+pythonGenerator+`
 		go build -C "$CHECKOUT" -o "$PWD/" ./`+starterDir+`
-		./starter --port-base 7400 --app 127.0.0.1:7404 --log-level error &
+		./starter --database none --port-base 7400 --app 127.0.0.1:7404 --log-level error &
 		curl -fs --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:7404/readyz
 
 		openapi-python-client generate --url http://127.0.0.1:7401/openapi.json --meta none --output-path spacegrid_client

@@ -1,5 +1,6 @@
 // Package scaffold writes a new application. Its files are those of the directory starter, which is a package of this
-// module, so the compiler, the linters and its own tests keep it working.
+// module, so the compiler, the linters and its own tests keep it working. Those of an application for existing tables are
+// generated: see [ForTables].
 //
 // The module of Spacegrid is on no public proxy. So the application gets it from where the command came from: see [Source].
 package scaffold
@@ -29,7 +30,7 @@ var ErrName = errors.New("a name has 1 to 40 lower-case letters, digits and hyph
 // validName is what can name a unit, a module and a program.
 var validName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,39}$`)
 
-//go:embed starter/*.go starter/*.html starter/*.yaml starter/*.md
+//go:embed starter/*.go starter/*.html starter/*.yaml starter/*.md starter/*.sql
 var starter embed.FS
 
 // Name returns the name of the application in a directory, or an error that wraps [ErrName].
@@ -48,9 +49,9 @@ func Name(dir string) (string, error) {
 	return name, nil
 }
 
-// Create writes an application into a directory that is absent, or empty apart from .git. It blocks while the go command downloads the
+// Create writes the files of an application into a directory that is absent, or empty apart from .git. It blocks while the go command downloads the
 // modules that the application needs. After an error, the directory is as it was.
-func Create(ctx context.Context, dir string, from Source) (err error) {
+func Create(ctx context.Context, dir string, files map[string][]byte, from Source) (err error) {
 	name, err := Name(dir)
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func Create(ctx context.Context, dir string, from Source) (err error) {
 			err = errors.Join(err, undo())
 		}
 	}()
-	if err := writeFiles(dir, name); err != nil {
+	if err := writeFiles(dir, files); err != nil {
 		return err
 	}
 	return writeModule(ctx, dir, name, from)
@@ -93,17 +94,26 @@ func claim(dir string) (undo func() error, _ error) {
 	}, nil
 }
 
-func writeFiles(dir, name string) error {
-	files, err := starter.ReadDir(starterName)
+// Starter returns the files of the small shop, by their names.
+func Starter(name string) (map[string][]byte, error) {
+	entries, err := starter.ReadDir(starterName)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, f := range files {
+	files := map[string][]byte{}
+	for _, f := range entries {
 		text, err := starter.ReadFile(starterName + "/" + f.Name())
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if err := writeFile(dir, f.Name(), bytes.ReplaceAll(text, []byte(starterName), []byte(name))); err != nil {
+		files[f.Name()] = bytes.ReplaceAll(text, []byte(starterName), []byte(name))
+	}
+	return files, nil
+}
+
+func writeFiles(dir string, files map[string][]byte) error {
+	for name, text := range files {
+		if err := writeFile(dir, name, text); err != nil {
 			return err
 		}
 	}

@@ -23,6 +23,15 @@ func put(t *testing.T, path string, content []byte) string {
 	return path
 }
 
+func starterFiles(t *testing.T, name string) map[string][]byte {
+	t.Helper()
+	files, err := Starter(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
 // Each way to install the command leads to its own source.
 func TestFind(t *testing.T) {
 	root := t.TempDir()
@@ -61,7 +70,7 @@ func TestCreate(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "my-shop")
-	if err := Create(t.Context(), dir, clone); err != nil {
+	if err := Create(t.Context(), dir, starterFiles(t, "my-shop"), clone); err != nil {
 		t.Fatal(err)
 	}
 	out, err := gotool.Run(t.Context(), dir, []string{"GOWORK=off"}, "list", "-mod=readonly", "-buildvcs=false", "-test", "-deps", "./...")
@@ -78,7 +87,7 @@ func TestCreate(t *testing.T) {
 			t.Errorf("%s is missing, or lacks the name: %v", f.Name(), err)
 		}
 	}
-	if err := Create(t.Context(), dir, clone); err == nil || !strings.Contains(err.Error(), "is not empty") {
+	if err := Create(t.Context(), dir, starterFiles(t, "my-shop"), clone); err == nil || !strings.Contains(err.Error(), "is not empty") {
 		t.Errorf("a second time: %v", err)
 	}
 }
@@ -112,7 +121,7 @@ func TestCreateUndoes(t *testing.T) {
 			t.Fatal(err)
 		}
 		parent := t.TempDir()
-		err := Create(t.Context(), filepath.Join(parent, "shop"), Source{Archive: put(t, filepath.Join(t.TempDir(), "a.tar.gz"), b.Bytes())})
+		err := Create(t.Context(), filepath.Join(parent, "shop"), starterFiles(t, "shop"), Source{Archive: put(t, filepath.Join(t.TempDir(), "a.tar.gz"), b.Bytes())})
 		if left, _ := os.ReadDir(parent); err == nil || !strings.Contains(err.Error(), want) || len(left) > 0 {
 			t.Errorf("%s: %v, and %v is left", file, err, left)
 		}
@@ -129,7 +138,7 @@ func TestClaimKeepsARepository(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(writeFiles(dir, "shop"), undo()); err != nil {
+	if err := errors.Join(writeFiles(dir, starterFiles(t, "shop")), undo()); err != nil {
 		t.Fatal(err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != ".git" {

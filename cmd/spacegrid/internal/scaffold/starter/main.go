@@ -11,12 +11,13 @@ const unitName = "starter"
 
 func main() { member.Main(newUnit()) }
 
-// newUnit declares the application: its spaces, and the functions that run next to them.
+// newUnit declares the application: its tables and spaces, and the functions that run next to them.
 func newUnit() *processingunit.Unit {
 	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
+	processingunit.Table[Product](u, "products", processingunit.DatabaseOwns)
 	s := &shop{
 		products:  processingunit.View[Product](u, "products", grid.ViewOptions{}),
-		orders:    processingunit.Space[Order](u, "orders"),
+		orders:    processingunit.Table[Order](u, "orders", processingunit.GridOwns),
 		shipments: processingunit.Space[Shipment](u, "shipments"),
 	}
 	u.OnReady(s.addSampleProducts)

@@ -14,7 +14,7 @@ import (
 // packingTime is how long an order waits before it is shipped.
 const packingTime = 2 * time.Second
 
-// Product is an entry of the space products. The tags name the stored fields, and the key.
+// Product is a row of the table products. The tags name the columns, and the key.
 type Product struct {
 	SKU   string          `grid:"sku,key"`
 	Name  string          `grid:"name"`
@@ -26,13 +26,16 @@ type Purchase struct {
 	ID    string `grid:"id,key"`
 	SKU   string `grid:"sku"`
 	Count int    `grid:"count"`
+	// Coupon takes a tenth off the price, for one order. A real shop would also look it up.
+	Coupon *string `grid:"coupon"`
 }
 
-// Order is an entry of the space orders.
+// Order is a row of the table orders. The tags repeat its constraints, for tests and for runs without a database.
 type Order struct {
 	ID     string          `grid:"id,key"`
-	SKU    string          `grid:"sku"`
+	SKU    string          `grid:"sku,references=products"`
 	Count  int             `grid:"count"`
+	Coupon *string         `grid:"coupon,unique"`
 	Total  decimal.Decimal `grid:"total,decimal=12:2"`
 	Status string          `grid:"status"`
 	Placed time.Time       `grid:"placed"`
@@ -76,7 +79,10 @@ func (s *shop) place(ctx context.Context, tx *grid.Tx, p Purchase) (Order, error
 		return Order{}, err
 	}
 	total := product.Price.Mul(decimal.NewFromInt(int64(p.Count)))
-	o := Order{ID: p.ID, SKU: p.SKU, Count: p.Count, Total: total, Status: "placed", Placed: time.Now()}
+	if p.Coupon != nil {
+		total = total.Sub(total.Shift(-1)).Round(2)
+	}
+	o := Order{ID: p.ID, SKU: p.SKU, Count: p.Count, Coupon: p.Coupon, Total: total, Status: "placed", Placed: time.Now()}
 	return o, errors.Join(s.orders.In(tx).Write(o), s.shipments.In(tx).Write(Shipment{Order: o.ID, Due: o.Placed.Add(packingTime)}))
 }
 

@@ -39,6 +39,20 @@ func TestAnOrderIsShipped(t *testing.T) {
 	})
 }
 
+// The unique index lets only one order have a coupon. Without a database, the tags of Order declare it.
+func TestACouponIsUsedOnce(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(newUnit)
+		ctx, g := t.Context(), c.Dial()
+		if o, err := placeOrder.Call(ctx, g, Purchase{ID: "o1", SKU: "mug", Count: 1, Coupon: new("spring")}); err != nil || o.Total.StringFixed(2) != "11.25" {
+			t.Fatalf("the first order is %+v: %v", o, err)
+		}
+		if _, err := placeOrder.Call(ctx, g, Purchase{ID: "o2", SKU: "tea", Count: 1, Coupon: new("spring")}); !errors.Is(err, grid.ErrDuplicate) {
+			t.Errorf("the same coupon again: %v", err)
+		}
+	})
+}
+
 // The page lists the products, and its buttons place orders.
 func TestThePage(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {

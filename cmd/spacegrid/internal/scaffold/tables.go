@@ -1,0 +1,153 @@
+package scaffold
+
+import (
+	"bytes"
+	"embed"
+	"errors"
+	"fmt"
+	"go/format"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
+)
+
+// maxTables is how many tables one reader takes.
+const maxTables = 256
+
+//go:embed templates
+var templates embed.FS
+
+// ownerNames has the names of the owners in package processingunit.
+var ownerNames = map[source.Owner]string{source.OwnerDatabase: "DatabaseOwns", source.OwnerGrid: "GridOwns", source.OwnerShared: "Shared"}
+
+// Tables is an application in front of the tables of a database. It knows nothing of the connection.
+type Tables struct {
+	// LeftOut says why each table that the application lacks cannot be used.
+	LeftOut []string
+
+	owner  source.Owner
+	tables []*table
+}
+
+// table is a table with the names that it has in the application.
+type table struct {
+	*pgschema.Table
+	Space, Type, Variable string
+	Fields                []*field
+	// Notes name what the struct cannot declare.
+	Notes []string
+	// Conditions are the tags of its checks.
+	Conditions []string
+}
+
+// ValidOwner reports whether tables can have an owner.
+func ValidOwner(owner source.Owner) bool { return ownerNames[owner] != "" }
+
+// ForTables plans an application with a struct for each table that can have one.
+func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
+	app := &Tables{owner: owner}
+	spaces, types, variables := names{}, names{}, names{}
+	for i := range described {
+		d := &described[i]
+		if problem := app.problem(d); problem != "" {
+			app.LeftOut = append(app.LeftOut, problem)
+			continue
+		}
+		name := spaces.unique(spaceName(d.Name))
+		app.tables = append(app.tables, &table{Table: d, Space: name, Type: types.unique(goName(singular(name))), Variable: variables.unique(goName(name))})
+	}
+	for _, t := range app.tables {
+		t.addFields()
+		t.addUniqueIndexes()
+		t.addForeignKeys(app.tables)
+		t.addChecks()
+	}
+	return app
+}
+
+// problem says why a table is left out, or returns "".
+func (app *Tables) problem(t *pgschema.Table) string {
+	switch {
+	case t.Problem != "":
+		return t.Problem
+	case slices.ContainsFunc(app.tables, func(other *table) bool { return other.OID == t.OID }):
+		return fmt.Sprintf("table %s is named twice", t.Name)
+	case len(app.tables) == maxTables:
+		return fmt.Sprintf("table %s is beyond the %d tables that a unit can have", t.Name, maxTables)
+	}
+	for i := range t.Columns {
+		c := &t.Columns[i]
+		key := slices.Contains(t.Key, c.Name)
+		if key && (c.Array || c.Kind == tablefit.Float || c.Kind == tablefit.Document) {
+			return fmt.Sprintf("table %s has the key column %s of type %s, which cannot be the key of a struct", t.Name, c.Name, c.Type)
+		}
+		if why := whyNoField(c); why != "" && (key || c.Required && app.owner != source.OwnerDatabase) {
+			return fmt.Sprintf("table %s needs its column %s, and %s", t.Name, c.Name, why)
+		}
+	}
+	return ""
+}
+
+// Files returns the files of the application, by their names.
+func (app *Tables) Files(name string) (map[string][]byte, error) {
+	if len(app.tables) == 0 {
+		return nil, errors.New("the database has no table that an application can use")
+	}
+	all, err := template.New("").Funcs(template.FuncMap{"comment": oneLine}).ParseFS(templates, "templates/*")
+	if err != nil {
+		return nil, err
+	}
+	data := struct {
+		Name, Owner   string
+		Tables        []*table
+		Sample        *table
+		Time, Decimal bool
+	}{name, ownerNames[app.owner], app.tables, app.sample(), app.uses("time.Time"), app.uses("decimal.Decimal")}
+	files := map[string][]byte{}
+	for _, t := range all.Templates() {
+		file, ok := strings.CutSuffix(t.Name(), ".tmpl")
+		if !ok {
+			continue
+		}
+		var b bytes.Buffer
+		err := t.Execute(&b, data)
+		if files[file] = b.Bytes(); err == nil && strings.HasSuffix(file, ".go") {
+			files[file], err = format.Source(b.Bytes())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("write %s: %w", file, err)
+		}
+	}
+	return files, nil
+}
+
+func (app *Tables) uses(goType string) bool {
+	return slices.ContainsFunc(app.tables, func(t *table) bool {
+		return slices.ContainsFunc(t.Fields, func(f *field) bool { return strings.HasSuffix(f.Type, goType) })
+	})
+}
+
+// sample returns the first table that takes a row which has only its key, for the application's test, or nil.
+func (app *Tables) sample() *table {
+	for _, t := range app.tables {
+		if len(t.Conditions) == 0 && !slices.ContainsFunc(t.Fields, func(f *field) bool { return !f.takesSample() }) {
+			return t
+		}
+	}
+	return nil
+}
+
+// spaceName returns a valid name for the space of a table, with room for a number and for the names of its queues.
+func spaceName(table string) string {
+	const room = space.MaxNameBytes - len("999-rejected-dead")
+	name := strings.Join(strings.FieldsFunc(table, func(r rune) bool { return r > 'z' || !isWordRune(r) }), "_")
+	if name == "" {
+		return "table"
+	}
+	return name[:min(len(name), room)]
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/scaffold"
+	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
+)
+
+// filesForTables returns the files of an application for some tables of a database, or for all that can be used. from is a
+// connection string, or says where one is.
+func (a *app) filesForTables(ctx context.Context, name, from string, tables []string, owner source.Owner) (_ map[string][]byte, err error) {
+	dsn := from
+	if strings.HasPrefix(from, "env:") || strings.HasPrefix(from, "file:") {
+		if dsn, err = sinkkinds.LoadDSN(from); err != nil {
+			return nil, err
+		}
+	}
+	described, err := pgschema.Schema(ctx, dsn, tables)
+	if err != nil {
+		return nil, err
+	}
+	application := scaffold.ForTables(described, owner)
+	if len(tables) > 0 && len(application.LeftOut) > 0 {
+		return nil, fmt.Errorf("not all of these tables can be used:\n  %s", strings.Join(application.LeftOut, "\n  "))
+	}
+	for _, why := range application.LeftOut {
+		a.Notef("left out: %s", why)
+	}
+	return application.Files(name)
+}
