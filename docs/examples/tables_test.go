@@ -1,0 +1,40 @@
+package examples
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/shopspring/decimal"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// Without a database, a table has the constraints that its tags declare.
+func TestTableWithoutADatabase(t *testing.T) {
+	type Order struct {
+		ID int64 `grid:"id,key,auto"`
+	}
+	type Line struct {
+		Order int64           `grid:"order_id,key,references=orders"`
+		No    int             `grid:"line_no,key"`
+		Price decimal.Decimal `grid:"price,decimal=8:2"`
+	}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, u := t.Context(), processingunit.New("sales")
+		orders := processingunit.Table[Order](u, "orders", processingunit.GridOwns)
+		lines := processingunit.Table[Line](u, "order_lines", processingunit.GridOwns)
+		c.Deploy(func() *processingunit.Unit { return u })
+		var o Order
+		if _, err := orders.Insert(ctx, &o); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := lines.Write(ctx, Line{Order: o.ID, No: 1}); err != nil {
+			t.Error(err)
+		}
+		if _, err := lines.Write(ctx, Line{Order: o.ID + 1, No: 1}); !errors.Is(err, grid.ErrForeignKey) {
+			t.Errorf("a line without its order: %v", err)
+		}
+	})
+}
