@@ -26,4 +26,4 @@ INSERT INTO categories (name, picture) VALUES ('Drama', '\x01');
 INSERT INTO films (title, category_id, released, features, words, extra, score, copies) VALUES ('Up', 1, 2009, '{a,b}', 'up', '{"a": [1]}', 0.1, 12);
 INSERT INTO "Shows" ("type", "first day", starts, "2nd", lasts) VALUES ('3d', '2024-02-29', '20:15', 'x', '2 hours');
 INSERT INTO sales.seats VALUES (1, 7, 'sold');
-INSERT INTO payments (paid, seat, seat_row, amount) VALUES ('2024-03-01 10:00:00.5+00', 1, 7, 12.50);
+INSERT INTO payments (paid, seat, seat_row, amount) VALUES ('2024-03-01 10:00:00.5+00', 1, 7, 12.55);
