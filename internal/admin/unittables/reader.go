@@ -16,17 +16,18 @@ type readerSettings struct {
 }
 
 type readerTable struct {
-	Table      string         `json:"table"`
-	Space      string         `json:"space"`
-	Owner      source.Owner   `json:"owner"`
-	Follow     bool           `json:"follow,omitempty"`
-	Enforce    bool           `json:"enforce,omitempty"`
-	Load       string         `json:"load,omitempty"`
-	Lease      string         `json:"lease,omitempty"`
-	Where      string         `json:"where,omitempty"`
-	Columns    []readerColumn `json:"columns,omitempty"`
-	SQLColumns []string       `json:"sql_columns,omitempty"`
-	IDReserve  int            `json:"id_reserve,omitempty"`
+	Table       string         `json:"table"`
+	Space       string         `json:"space"`
+	Owner       source.Owner   `json:"owner"`
+	Follow      bool           `json:"follow,omitempty"`
+	Enforce     bool           `json:"enforce,omitempty"`
+	Constraints bool           `json:"constraints,omitempty"`
+	Load        string         `json:"load,omitempty"`
+	Lease       string         `json:"lease,omitempty"`
+	Where       string         `json:"where,omitempty"`
+	Columns     []readerColumn `json:"columns,omitempty"`
+	SQLColumns  []string       `json:"sql_columns,omitempty"`
+	IDReserve   int            `json:"id_reserve,omitempty"`
 }
 
 type readerColumn struct {
@@ -50,7 +51,7 @@ func (k *Keeper) readerConfig(s *state) string {
 
 func (b *bound) inReader() readerTable {
 	t := readerTable{
-		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(),
+		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
 		Where: b.Where, SQLColumns: b.SQLColumns, IDReserve: b.IDReserve,
 	}
 	if b.OnMiss {

@@ -207,6 +207,9 @@ func TestAUnitSellsWithAndWithoutItsDatabase(t *testing.T) {
 	if err := u.sell(ctx, "more than eight", 1); err == nil {
 		t.Error("a name that its column cannot hold was accepted")
 	}
+	if _, err := u.lines.Write(ctx, line{Order: 99, No: 1}); !errors.Is(err, grid.ErrForeignKey) {
+		t.Errorf("a line without its order: %v", err)
+	}
 	must(t, u.sell(ctx, "bob", 3))
 	s.sql("UPDATE orders SET buyer = 'anna' WHERE id = 1")
 	must(t, errors.Join(g.FlushSink(ctx, "shop"), g.WaitReader(ctx, "shop")))
