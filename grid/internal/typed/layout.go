@@ -21,7 +21,7 @@ const tagName = gocodec.TagName
 
 // optionsHint lists the tag options.
 const optionsHint = "key, auto, routing, group, lease, index, index=name:n, ordered, unique, notnull, maxlen=n, references=space, ondelete=action, " +
-	"was=name, optional, omitempty, orzero, text, number, decimal, date, json or nullable"
+	"was=name, optional, omitempty, orzero, text, number, decimal, date, uuid, timeofday, enum=a|b, json or nullable"
 
 // maxLayoutDepth limits how deep nested structs are inspected.
 const maxLayoutDepth = 8
