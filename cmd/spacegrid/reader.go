@@ -50,9 +50,10 @@ func (a *app) readerPlanCommand() *cobra.Command {
 		Use:   "plan --from env:NAME TABLE...",
 		Short: "Print a reader's settings for tables of PostgreSQL",
 		Long: `Plan reads the database's catalog, and prints settings with the keys and indexes of the
-tables. Comments name the grants that the reader needs, and the triggers and cascades that
-change rows of the grid. It sets follow for the grid's tables if the server and the role
-allow that. It changes nothing, and needs no grid.`,
+tables. Comments name the grants that the reader needs, the triggers and cascades that
+change rows of the grid, and who checks each constraint. For the grid's tables it sets
+constraints, and follow if the server and the role allow that. It changes nothing, and
+needs no grid.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, tables []string) error {
 			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid && o != source.OwnerShared {

@@ -23,7 +23,8 @@ func (a *app) readerStatusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status [NAME]",
 		Short: "Show each reader's progress and problems, or the tables of one reader",
-		Long: `Status shows every reader, or one reader with its tables. The states are:
+		Long: `Status shows every reader, or one reader with its tables and who checks their constraints.
+The states are:
 
   starting    no member runs it yet
   loading     it copies tables, or brings spaces up to date with altered ones
@@ -115,6 +116,30 @@ func (a *app) showReaderTables(s *grid.ReaderStatus) error {
 			load = "complete"
 		}
 		t.Add(table.Table, table.Space, table.Owner, load)
+	}
+	if _, err := fmt.Fprintln(a.Out); err != nil {
+		return err
+	}
+	if err := a.Show(nil, t); err != nil {
+		return err
+	}
+	return a.showReaderConstraints(s)
+}
+
+// showReaderConstraints writes who checks each constraint, if any table has the setting.
+func (a *app) showReaderConstraints(s *grid.ReaderStatus) error {
+	if !slices.ContainsFunc(s.Tables, func(t overview.ReaderTable) bool { return len(t.Constraints) > 0 }) {
+		return nil
+	}
+	t := &cli.Table{Header: []string{"TABLE", "CONSTRAINT", "KIND", "CHECKED BY", "REASON"}}
+	for _, table := range s.Tables {
+		for _, c := range table.Constraints {
+			by := "database"
+			if c.Checked {
+				by = "grid"
+			}
+			t.Add(table.Table, c.Name, c.Kind, by, cmp.Or(c.Reason, "-"))
+		}
 	}
 	if _, err := fmt.Fprintln(a.Out); err != nil {
 		return err

@@ -22,8 +22,9 @@ const (
 	LimitFloat32                        // a number neither overflows a float of 32 bits nor becomes zero in it
 	LimitText                           // text has no NUL, and at most Max characters unless that is 0
 	LimitPadded                         // trailing blanks do not count for LimitText
+	LimitNamed                          // a violation is a *ConstraintError; it needs LevelConstraints
 
-	allLimitRules = LimitPadded<<1 - 1
+	allLimitRules = LimitNamed<<1 - 1
 )
 
 // Limit says what the column behind a top-level field can hold.

@@ -79,7 +79,8 @@ func exceededLimit(d *Definition, limits []Limit, key []byte, kind Kind, value [
 	}
 	for i := range limits {
 		l, problem := &limits[i], ""
-		switch v, present := msgp.Field(value, l.Field); {
+		v, present := msgp.Field(value, l.Field)
+		switch {
 		case !present && l.Rules&LimitRequired != 0:
 			problem = "is missing, and its column is NOT NULL without a default"
 		case !present:
@@ -87,6 +88,9 @@ func exceededLimit(d *Definition, limits []Limit, key []byte, kind Kind, value [
 			problem = "is null, and its column is NOT NULL"
 		default:
 			problem = l.problem(v)
+		}
+		if problem != "" && l.Rules&LimitNamed != 0 {
+			return l.violation(d.Name, !present || msgp.KindOf(v) == msgp.Nil).Because("entry %q: field %s %s", key, l.Field, problem).Detail
 		}
 		if problem != "" {
 			return fmt.Sprintf("space %q: entry %q: field %s %s", d.Name, key, l.Field, problem)

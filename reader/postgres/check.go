@@ -76,7 +76,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		}
 		c := t.resolved()
 		def := t.codec.Definition(c.Space)
-		d := source.Description{Key: def.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
+		d := source.Description{Key: def.Key, KeyColumns: c.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
 		for _, column := range t.codec.Columns {
 			if column.Type.IsUUID() && column.Name != def.Key {
 				d.UUIDs = append(d.UUIDs, column.Name)
@@ -99,6 +99,9 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 	}
 	if len(p) > 0 {
 		return "", nil, p.err()
+	}
+	if err := db.describeConstraints(ctx, tables, descriptions); err != nil {
+		return "", nil, err
 	}
 	text, err := resolved.format()
 	return text, descriptions, err

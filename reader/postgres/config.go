@@ -38,16 +38,17 @@ type config struct {
 // tableConfig maps a table to a space. Check fills in Key, Indexes and the types of listed
 // Columns from the catalog, and the grid stores the result. Without Columns, the table's current ones are mapped.
 type tableConfig struct {
-	Table   string         `yaml:"table"`
-	Space   string         `yaml:"space"`
-	Owner   source.Owner   `yaml:"owner"`
-	Follow  bool           `yaml:"follow,omitempty"`
-	Enforce bool           `yaml:"enforce,omitempty"`
-	Load    string         `yaml:"load,omitempty"`
-	Lease   time.Duration  `yaml:"lease,omitempty"`
-	Where   string         `yaml:"where,omitempty"`
-	Key     []string       `yaml:"key,flow"`
-	Columns []columnConfig `yaml:"columns,omitempty"`
+	Table       string         `yaml:"table"`
+	Space       string         `yaml:"space"`
+	Owner       source.Owner   `yaml:"owner"`
+	Follow      bool           `yaml:"follow,omitempty"`
+	Enforce     bool           `yaml:"enforce,omitempty"`
+	Constraints bool           `yaml:"constraints,omitempty"` // implies Enforce
+	Load        string         `yaml:"load,omitempty"`
+	Lease       time.Duration  `yaml:"lease,omitempty"`
+	Where       string         `yaml:"where,omitempty"`
+	Key         []string       `yaml:"key,flow"`
+	Columns     []columnConfig `yaml:"columns,omitempty"`
 	// SQLColumns names the columns of a shared table that only SQL updates.
 	SQLColumns []string      `yaml:"sql_columns,flow,omitempty"`
 	Indexes    []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
@@ -147,6 +148,9 @@ func (t *tableConfig) validate(p *problems) {
 	if t.Enforce && t.followed() {
 		p.addf("table %s: enforce needs owner: grid, because other spaces take no writes", t.Table)
 	}
+	if t.Constraints && t.followed() {
+		p.addf("table %s: constraints needs owner: grid or shared, because other spaces take no writes", t.Table)
+	}
 	if t.Load != "" && t.Load != loadAll && t.Load != loadOnMiss {
 		p.addf("table %s: load is all or on-miss, not %q", t.Table, t.Load)
 	}
@@ -164,6 +168,8 @@ func (t *tableConfig) followed() bool { return t.Owner == source.OwnerDatabase }
 
 // streamed reports whether the table is in the replication stream, whoever owns it.
 func (t *tableConfig) streamed() bool { return t.followed() || t.Follow }
+
+func (t *tableConfig) enforces() bool { return t.Enforce || t.Constraints }
 
 func (t *tableConfig) shared() bool { return t.Owner == source.OwnerShared }
 

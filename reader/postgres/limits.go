@@ -30,7 +30,7 @@ var _ source.Limiter = (*database)(nil)
 // Limits implements source.Limiter.
 func (db *database) Limits(ctx context.Context, table int) (space.Limits, error) {
 	c := &db.config.Tables[table]
-	if !c.Enforce {
+	if !c.enforces() {
 		return space.Limits{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -58,10 +58,10 @@ func (db *database) Limits(ctx context.Context, table int) (space.Limits, error)
 	return next.limits, nil
 }
 
-// limitsOf returns the limits of the mapped columns that a table has now, or none without Enforce. Key must be
+// limitsOf returns the limits of the mapped columns that a table has now, or none unless it enforces them. Key must be
 // filled in.
 func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
-	if !t.Enforce {
+	if !t.enforces() {
 		return space.Limits{}, nil
 	}
 	var list []space.Limit
@@ -69,7 +69,11 @@ func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
 		column := &described.Columns[i]
 		listed := slices.ContainsFunc(t.Columns, func(c columnConfig) bool { return c.Name == column.Name })
 		if listed || len(t.Columns) == 0 && column.Type.Supported() {
-			list = append(list, column.Limit(slices.Contains(t.Key, column.Name)))
+			limit := column.Limit(slices.Contains(t.Key, column.Name))
+			if t.Constraints && limit.Rules != 0 {
+				limit.Rules |= space.LimitNamed
+			}
+			list = append(list, limit)
 		}
 	}
 	limits, err := space.NewLimits(list)

@@ -16,14 +16,15 @@ import (
 const plannedPublication = "spacegrid"
 
 // Plan returns a reader's settings for tables of the database at dsn, as YAML with keys and indexes.
-// Its comments give triggers, cascades, the rights that the reader needs, and what is still missing. from is
+// Its comments give triggers, cascades, who checks each constraint, the rights that the reader needs, and what is still missing. from is
 // where members will find the connection string: env:NAME or file:path. Plan reads only the catalog.
 // It sets follow for the tables of the grid if the server and the role allow that as they are.
 // It fails for tables that do not exist or have no key, and names all of them.
 func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
 	draft := config{DSN: from}
 	for _, name := range names {
-		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: owner != source.OwnerDatabase})
+		writes := owner != source.OwnerDatabase
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: writes, Constraints: writes})
 	}
 	text, err := draft.format()
 	if err != nil {
@@ -92,6 +93,11 @@ func (db *database) plan(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
+	constraints, err := db.constraintNotes(ctx, tables)
+	if err != nil {
+		return "", err
+	}
+	notes = append(notes, constraints...)
 	notes = append(append(notes, "The reader needs:"), db.grants(s, tables)...)
 	notes = append(notes, db.writerNotes(ctx, tables)...)
 	if missing.add(db.checkPrerequisites(ctx, s, tables)); len(missing) > 0 {

@@ -45,7 +45,7 @@ type Reader struct {
 type AddReader struct {
 	Name, Kind, Config, Digest string
 	// Spaces are definitions whose Source has ReadOnly and OnMiss. A space that exists gets those
-	// two fields, and what Adopted adds.
+	// two fields, and what Adopted adds. From space.LevelConstraints on, it also gets the constraints and the limits.
 	Spaces []space.Definition
 	// SinkKind and SinkConfig define the sink of the spaces that are not ReadOnly.
 	SinkKind, SinkConfig string
@@ -114,6 +114,9 @@ func (c *AddReader) connect(d *draft, reader *Reader, state space.ID) Reply {
 		if !def.Source.ReadOnly {
 			written = append(written, def.Name)
 		}
+	}
+	if reply := c.constrain(d, reader.Number); reply.Code != OK {
+		return reply
 	}
 	slices.Sort(written)
 	return d.setReaderSink(reader, Sink{Sink: space.Sink{Name: c.Name, Required: true}, Kind: c.SinkKind, Spaces: strings.Join(written, ","), Config: c.SinkConfig})
@@ -224,14 +227,14 @@ func (c *RemoveReader) apply(d *draft) Reply {
 		d.Readers[i].Removing = true
 		return Reply{}
 	}
-	sink := d.Readers[i].Sink
-	d.Sinks = slices.DeleteFunc(slices.Clone(d.Sinks), func(s Sink) bool { return s.ID == sink })
+	removed := d.Readers[i]
+	d.Sinks = slices.DeleteFunc(slices.Clone(d.Sinks), func(s Sink) bool { return s.ID == removed.Sink })
 	if d.Readers = slices.Delete(d.Readers, i, i+1); len(d.Readers) == 0 {
 		d.Readers = nil // as after a restore
 	}
 	for j := range d.Spaces {
 		if d.Spaces[j].Source.Number == c.Number {
-			d.setSource(d.Spaces[j].ID, space.Source{})
+			d.release(d.Spaces[j].ID, &removed)
 		}
 	}
 	return Reply{}

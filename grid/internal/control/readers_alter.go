@@ -9,7 +9,8 @@ import (
 )
 
 // AlterReader gives a reader other settings, spaces and sink settings, as one change. The spaces that
-// it no longer names become ordinary ones. It needs space.LevelOrdered.
+// it no longer names become ordinary ones. It needs space.LevelOrdered. With the settings that the reader
+// has, it changes only the constraints of its spaces.
 type AlterReader struct {
 	To AddReader
 	// Before is the Config that To was checked against. The command is refused if the reader has another.
@@ -42,7 +43,7 @@ func (c *AlterReader) apply(d *draft) Reply {
 	reader := d.Readers[i]
 	switch {
 	case reader.Config == c.To.Config && reader.Digest == c.To.Digest:
-		return Reply{}
+		return c.To.constrain(d, reader.Number)
 	case reader.Config != c.Before || reader.Kind != c.To.Kind:
 		return refuse(CodeInvalid, "reader %q has been altered meanwhile; nothing was changed, so try again", reader.Name)
 	case len(c.To.Spaces) == 0:
@@ -50,7 +51,7 @@ func (c *AlterReader) apply(d *draft) Reply {
 	}
 	for j := range d.Spaces {
 		if d.Spaces[j].Source.Number == reader.Number && !c.names(d.Spaces[j].Name) {
-			d.setSource(d.Spaces[j].ID, space.Source{})
+			d.release(d.Spaces[j].ID, &reader)
 		}
 	}
 	if reply := c.To.connect(d, &reader, state.ID); reply.Code != OK {

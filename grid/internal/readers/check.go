@@ -61,6 +61,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < space.LevelSharedTables && slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Follow }) {
 		return nil, invalid(fmt.Errorf("follow and owner: shared need level %d, and the grid is at %d (spacegrid upgrade finish)", space.LevelSharedTables, level))
 	}
+	if level := m.router.State().Level; level < space.LevelConstraints && hasConstraints(db.tables) {
+		return nil, invalid(fmt.Errorf("constraints needs level %d, and the grid is at %d (spacegrid upgrade finish, or set only enforce)", space.LevelConstraints, level))
+	}
 	config, described, err := db.Check(ctx)
 	if err == nil {
 		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described), m.checkOwned(ctx, db, q.Reader))
@@ -69,6 +72,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		return nil, invalid(errors.New(err.Error())) // all problems, not only the first that has a code
 	}
 	c := &Checked{Config: config, Before: old.Config}
+	var defs []space.Definition
 	for i, t := range db.tables {
 		d := &described[i]
 		def := space.Definition{
@@ -79,10 +83,18 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}
-		c.Spaces, c.Notes = append(c.Spaces, space.AppendDefinition(nil, &def)), append(c.Notes, d.Notes...)
+		defs, c.Notes = append(defs, def), append(c.Notes, d.Notes...)
 		if have, exists := m.router.State().Space(t.Space); exists && !filled(m.router.State(), have) {
 			c.Notes = append(c.Notes, keptDefinition(have, &def, d.UUIDs, m.router.State().Level)...)
 		}
+	}
+	notes, err := m.checkConstraints(db.tables, described, defs, &old)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	c.Notes = append(c.Notes, notes...)
+	for i := range defs {
+		c.Spaces = append(c.Spaces, space.AppendDefinition(nil, &defs[i]))
 	}
 	if slices.ContainsFunc(db.tables, func(t source.Table) bool { return t.Owner == source.OwnerGrid }) {
 		if c.SinkKind, c.SinkConfig, err = m.Kinds[q.Kind].WriteBack(config); err != nil {

@@ -368,7 +368,7 @@ func (m *Manager) runOf(name string) *run {
 func (m *Manager) freshStatuses(ctx context.Context, name string) []overview.Reader {
 	r := m.runOf(name)
 	if r == nil {
-		return m.statuses()
+		return m.listConstraints(m.statuses())
 	}
 	r.owned.askRound()
 	visible, err := r.visibleHead(ctx)

@@ -35,10 +35,11 @@ type ownedTables struct {
 	followed   map[int]*rereader // by the index of a table with Follow
 
 	// These belong to the goroutine of loop.
-	tables    []*ownedTable
-	rereading sync.WaitGroup
-	named     namedPass
-	away      bool // the last look at the catalog has failed
+	tables      []*ownedTable
+	rereading   sync.WaitGroup
+	named       namedPass
+	constraints constraintFollower
+	away        bool // the last look at the catalog has failed
 }
 
 // refreshRequest asks the host to read columns of a table again.
@@ -176,6 +177,9 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 			report.differences = append(report.differences, fmt.Sprintf("the entries of table %s may lack what the database has computed: %v", db.tables[t.index].Name, away))
 		}
 		done, differences = min(done, report.round), append(differences, report.differences...)
+	}
+	if !o.away {
+		o.followConstraints(ctx, db)
 	}
 	if db.shares() {
 		report := o.outbox.lastReport()

@@ -28,6 +28,9 @@ type progress struct {
 	adopted, seen observedLayouts
 	migrating     bool   // spaces may not match the adopted layouts yet
 	migrateIssue  string // why the host cannot change that
+
+	constraints     [][]overview.ReaderConstraint // of each table; never modified
+	constraintIssue string                        // why they may be out of date
 }
 
 // measuredHead is the end of the database's log at some time.
@@ -51,8 +54,10 @@ func (p *progress) read() overview.Reader {
 	for i := range p.seen.layouts {
 		s.Warnings = append(s.Warnings, p.seen.layouts[i].Warnings...)
 	}
-	if p.migrateIssue != "" {
-		s.Warnings = append(s.Warnings, p.migrateIssue)
+	for _, issue := range []string{p.migrateIssue, p.constraintIssue} {
+		if issue != "" {
+			s.Warnings = append(s.Warnings, issue)
+		}
 	}
 	if p.settledLocked() && (p.migrating || p.seen.differ(&p.adopted)) {
 		s.State = overview.ReaderLoading

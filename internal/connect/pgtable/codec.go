@@ -151,6 +151,14 @@ func (c *Codec) Definition(name string) space.Definition {
 	return def
 }
 
+// KeyIsFields reports whether a space can take its keys from the fields of the key columns.
+func (c *Codec) KeyIsFields() bool {
+	return len(c.parts) <= space.MaxConstraintFields && !slices.ContainsFunc(c.parts, func(i int) bool {
+		t := c.Columns[i].Type
+		return !t.valueIsKey() && (t.kind != kindDate || len(c.parts) == 1)
+	})
+}
+
 // valueIsKey reports whether the grid spells a field of this type in a key as keyPart does.
 func (t *Type) valueIsKey() bool {
 	switch t.kind {

@@ -81,6 +81,8 @@ type Table struct {
 	Follow bool
 	// Shared says that the sink rejects the transactions that conflict with those writers.
 	Shared bool
+	// Constraints says that the space checks the table's constraints. See Constrainer.
+	Constraints bool
 }
 
 // Description is what Check has found out about a table.
@@ -89,12 +91,17 @@ type Description struct {
 	Key     string
 	Fields  []space.Field
 	Indexes []space.Index
+	// KeyColumns are those that spell a key, even if Key is empty.
+	KeyColumns []string
 	// UUIDs names the fields that hold UUIDs, as strings.
 	UUIDs []string
 	// Rows and Bytes estimate what a scan returns: the rows, and the sum of their keys and values.
 	Rows, Bytes int64
 	// Limits are what the space enforces. See Limiter.
 	Limits space.Limits
+	// Constraints are what the space checks, and Checkable names those that it could if the table had the setting.
+	Constraints TableConstraints
+	Checkable   []string
 	// Notes name what the database does to the table's rows by itself, such as triggers.
 	Notes []string
 }

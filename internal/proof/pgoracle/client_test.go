@@ -35,8 +35,11 @@ func goValue(v Value) any {
 	if n, err := strconv.Atoi(text); err == nil && !quoted {
 		return n
 	}
-	if v == Null {
+	switch v {
+	case Null:
 		return nil
+	case "true", "false":
+		return v == "true"
 	}
 	return text
 }

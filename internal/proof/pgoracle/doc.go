@@ -8,6 +8,8 @@
 //   - If they fail, the reason is a transaction that the reference has refused, or a field without a column.
 //   - A transaction is in the tables as it is in the reference, or all its changes are dead letters.
 //
+// A seed also gives a [Constrained] schema, on which the grid must refuse exactly the transactions that the reference refuses.
+//
 // This package is pure. The tests with the build tag proof run it against the program and a real server.
 //
 // A new setting is a field of [Settings] or [Table], which [Schema.Config] writes. A new fault or another writer is an [Event].

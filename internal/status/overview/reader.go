@@ -91,6 +91,18 @@ type ReaderTable struct {
 	Estimate int64 `json:"estimate"`
 	// ReservedIDs counts the ids that the grid can give out while the database is away.
 	ReservedIDs int64 `json:"reserved_ids,omitempty"`
+	// Constraints lists those of a table with the setting constraints.
+	Constraints []ReaderConstraint `json:"constraints,omitempty"`
+}
+
+// ReaderConstraint says who checks a constraint of a table.
+type ReaderConstraint struct {
+	Name string `json:"name"`
+	// Kind is primary-key, unique, exclusion, foreign-key, check, not-null, max-length, or referenced for a foreign key of another table.
+	Kind string `json:"kind"`
+	// Checked says that the grid checks it before it acknowledges a write. Otherwise Reason says why only the database does.
+	Checked bool   `json:"checked"`
+	Reason  string `json:"reason,omitempty"`
 }
 
 // NewReader returns the status of a reader that no member has reported on.

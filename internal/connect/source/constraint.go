@@ -1,0 +1,149 @@
+package source
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// migrationBytes is the room that constraints leave in a definition for the state of a migration, without which the sink would wait.
+const migrationBytes = 512
+
+// Constrainer is a Source that knows the constraints of its tables.
+type Constrainer interface {
+	// Constraints returns those of each table, as Check has them in its Description, and a version that changes whenever
+	// they may have. If that is the known one, it returns no tables and takes one query. It is polled.
+	Constraints(ctx context.Context, known string) (tables []TableConstraints, version string, err error)
+}
+
+// TableConstraints is what a space is to check for its table.
+type TableConstraints struct {
+	// List is empty for a table without the setting, except for what the foreign keys of other tables need of it.
+	List []Constraint
+	// KeyFields is for a space that needs space.Definition.KeyFields.
+	KeyFields []string
+	Limits    space.Limits
+	// DefaultsBytes estimates the room that the table's defaults take in the definition.
+	DefaultsBytes int
+}
+
+// Constraint is a constraint of a table.
+type Constraint struct {
+	Name string
+	// Kind is a word for listings. There are more than kinds of a space.Constraint.
+	Kind string
+	// Rule is what the space needs to check it. It is nil for one that its key or its limits check.
+	Rule *space.Constraint
+	// Limited says that the limits check it also without Rule.
+	Limited bool
+	// Fields are those that it reads.
+	Fields []string
+	// Unchecked says why only the database checks it, as a clause. It is empty if the grid does.
+	Unchecked string
+}
+
+// Constrain returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which
+// those are Unchecked that a space cannot take. Unique constraints get room first, then foreign keys, then checks. It is pure.
+func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
+	defs, lists := make([]space.Definition, len(spaces)), make([][]Constraint, len(spaces))
+	for i := range spaces {
+		def := &defs[i]
+		*def, lists[i] = spaces[i].Clone(), slices.Clone(tables[i].List)
+		def.Constraints = slices.DeleteFunc(def.Constraints, func(c space.Constraint) bool {
+			return c.Kind != space.Referenced || spaceNamed(spaces, c.Parent) >= 0
+		})
+		if def.Source.Limits = tables[i].Limits; len(def.KeyNames()) == 0 {
+			def.KeyFields = tables[i].KeyFields
+		}
+	}
+	f := fitting{defs, tables}
+	for _, kind := range []space.ConstraintKind{space.Unique, space.ForeignKey, space.Check, space.NotNull, space.MaxLength} {
+		for i := range lists {
+			for j := range lists[i] {
+				if c := &lists[i][j]; c.Unchecked == "" && c.Rule != nil && c.Rule.Kind == kind {
+					if why := f.add(i, c); !c.Limited {
+						c.Unchecked = why
+					}
+				}
+			}
+		}
+	}
+	for i := range defs { // the control state keeps those
+		defs[i].Constraints = slices.DeleteFunc(defs[i].Constraints, func(c space.Constraint) bool { return c.Kind == space.Referenced })
+	}
+	return defs, lists
+}
+
+// fitting is the definitions with the constraints that they have taken so far.
+type fitting struct {
+	defs   []space.Definition
+	tables []TableConstraints
+}
+
+// add gives a space a constraint, or says why it cannot take it.
+func (f *fitting) add(i int, c *Constraint) string {
+	def, rule := &f.defs[i], *c.Rule
+	switch {
+	case slices.ContainsFunc(def.Source.Columns.List(), func(x space.Column) bool {
+		return x.Rules&space.ColumnStale != 0 && slices.Contains(c.Fields, x.Field)
+	}):
+		return "the entries are still getting one of its columns after a migration"
+	case rule.Kind <= space.ForeignKey && def.Lease > 0:
+		return fmt.Sprintf("the entries of space %s have leases", def.Name)
+	case slices.ContainsFunc(def.Constraints, func(o space.Constraint) bool { return o.Name == rule.Name && o.Kind != space.Referenced }):
+		return "another constraint of the table has its name"
+	}
+	if why := f.append(i, &rule); why != "" || rule.Kind != space.ForeignKey {
+		return why
+	}
+	why := f.refer(def.Name, &rule)
+	if why != "" {
+		def.Constraints = def.Constraints[:len(def.Constraints)-1]
+	}
+	return why
+}
+
+// refer adds the other side of a foreign key to its parent.
+func (f *fitting) refer(child string, key *space.Constraint) string {
+	at := spaceNamed(f.defs, key.Parent)
+	parent := &f.defs[at]
+	switch {
+	case parent.Lease > 0, parent.MaxAttempts > 0:
+		return fmt.Sprintf("the entries of space %s have leases, or a limit on attempts", parent.Name)
+	case len(parent.KeyNames()) == 0:
+		return fmt.Sprintf("space %s has no key fields", parent.Name)
+	case !slices.Equal(parent.KeyNames(), key.ParentFields) && !slices.ContainsFunc(parent.Constraints, func(c space.Constraint) bool {
+		return c.Kind == space.Unique && c.Condition == "" && slices.Equal(c.Fields, key.ParentFields)
+	}):
+		return fmt.Sprintf("space %s does not check that the values which it refers to are unique", parent.Name)
+	}
+	return f.append(at, &space.Constraint{
+		Name: key.Name, Kind: space.Referenced, Fields: key.ParentFields, Parent: child, ParentFields: key.Fields, OnDelete: key.OnDelete,
+	})
+}
+
+// append adds a constraint if the definition is then valid, and has room left for its defaults and for what the grid sets.
+func (f *fitting) append(i int, c *space.Constraint) string {
+	def := &f.defs[i]
+	next := def.Clone()
+	next.Constraints = append(next.Constraints, *c)
+	for j := range next.Constraints {
+		next.Constraints[j].Number = math.MaxUint32
+	}
+	columns, _ := def.Source.Columns.GobEncode() // it does not fail
+	filler := space.Column{Field: strings.Repeat("_", max(len(columns), f.tables[i].DefaultsBytes)+migrationBytes), Rules: space.ColumnComputed}
+	next.Source = space.Source{Limits: def.Source.Limits, Columns: space.NewColumns(0, []space.Column{filler})}
+	if err := next.Validate(); err != nil {
+		return fmt.Sprintf("it does not fit into the definition (%v)", err)
+	}
+	def.Constraints = append(def.Constraints, *c)
+	return ""
+}
+
+func spaceNamed(defs []space.Definition, name string) int {
+	return slices.IndexFunc(defs, func(d space.Definition) bool { return d.Name == name })
+}

@@ -1,0 +1,113 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+)
+
+// constraintsNote explains the setting in a plan.
+const constraintsNote = "With constraints, the grid refuses a write that breaks a constraint which it checks. It needs level 23."
+
+var _ source.Constrainer = (*database)(nil)
+
+// Constraints implements source.Constrainer.
+func (db *database) Constraints(ctx context.Context, known string) (all []source.TableConstraints, version string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	// The version is read first, so a change in between only causes one more reading.
+	if err := db.pool.QueryRow(ctx, constraintsVersionQuery, quotedNames(db.config.Tables)).Scan(&version); err != nil {
+		return nil, "", fmt.Errorf("read the catalog: %w", err)
+	}
+	if version == known {
+		return nil, version, nil
+	}
+	tables, err := db.currentTables(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	catalog, err := readConstraints(ctx, db.pool, tables)
+	if err != nil {
+		return nil, "", err
+	}
+	all, err = db.constraintsOf(catalog, tables)
+	return all, version, err
+}
+
+// currentTables returns the description of every table. It reads again those that have been altered.
+func (db *database) currentTables(ctx context.Context) ([]*table, error) {
+	db.describeAll(ctx)
+	stamps, err := readStamps(ctx, db.pool, db.config.Tables...)
+	tables := make([]*table, len(stamps))
+	for i := 0; i < len(stamps) && err == nil; i++ {
+		if tables[i] = db.described[i].Load(); tables[i] == nil || tables[i].stamp != stamps[i] {
+			tables[i], err = db.describeAgain(ctx, i)
+		}
+	}
+	return tables, err
+}
+
+// constraintsOf returns the constraints of the tables, with their limits.
+func (db *database) constraintsOf(catalog *constraintCatalog, tables []*table) ([]source.TableConstraints, error) {
+	var p problems
+	all := catalog.decide(tables, false)
+	for i, t := range tables {
+		c := db.config.Tables[i]
+		c.Key = t.keyColumns()
+		var err error
+		all[i].Limits, err = c.limitsOf(t.codec.Table)
+		p.add(err)
+	}
+	return all, p.err()
+}
+
+// describeConstraints completes the descriptions of Check.
+func (db *database) describeConstraints(ctx context.Context, tables []*table, descriptions []source.Description) error {
+	if !slices.ContainsFunc(tables, func(t *table) bool { return !t.followed() }) {
+		return nil
+	}
+	catalog, err := readConstraints(ctx, db.pool, tables)
+	if err != nil {
+		return err
+	}
+	all, err := db.constraintsOf(catalog, tables)
+	for i, possible := range catalog.decide(tables, true) {
+		d := &descriptions[i]
+		d.Constraints = all[i]
+		for _, c := range possible.List {
+			if !tables[i].Constraints && !tables[i].followed() && c.Unchecked == "" && c.Rule != nil && c.Rule.Kind <= space.Check {
+				d.Checkable = append(d.Checkable, c.Name)
+			}
+		}
+	}
+	return err
+}
+
+// constraintNotes lists for a plan who would check each constraint in new spaces.
+func (db *database) constraintNotes(ctx context.Context, tables []*table) ([]string, error) {
+	if tables[0].followed() {
+		return nil, nil
+	}
+	catalog, err := readConstraints(ctx, db.pool, tables)
+	if err != nil {
+		return nil, err
+	}
+	all, _ := db.constraintsOf(catalog, tables) // Check reports limits that are too large
+	defs := make([]space.Definition, len(tables))
+	for i, t := range tables {
+		defs[i] = t.codec.Definition(t.Space)
+	}
+	notes := []string{constraintsNote}
+	_, lists := source.Constrain(defs, all)
+	for i, list := range lists {
+		notes = append(notes, fmt.Sprintf("Who checks the constraints of %s:", tables[i]))
+		for _, c := range list {
+			notes = append(notes, fmt.Sprintf("  %-8s  %-11s  %s%s", cmp.Or(because(c.Unchecked != "", "database"), "grid"), c.Kind, c.Name, because(c.Unchecked != "", ": "+c.Unchecked)))
+		}
+	}
+	return notes, nil
+}
