@@ -134,7 +134,7 @@ func (tx checkedTx) Read(def *space.Definition, key []byte) (constraint.Entry, e
 		return constraint.Entry{}, err
 	}
 	x := tx.lookup(txnKey{def.ID, string(key)})
-	if x.present || x.written || x.acks() {
+	if x.present || x.written || x.acks() || def.Source.ReadOnly { // nothing claims the entries of such a space
 		return constraint.Entry{Key: key, Fields: x.left()}, nil
 	}
 	jobs, err := tx.source.jobs()
