@@ -160,3 +160,31 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 	s.refusedBy("wide_a_not_null", "wide", "1", `{}`)
 	s.refusedBy("", "fired", "1", `{"a":0}`)
 }
+
+// What the grid accepts at its commit reaches tables whose foreign keys are not deferrable, also if no order of statements would
+// do. The database may have removed the children of a cascade before the sink does.
+func TestConstraintsReachTheTables(t *testing.T) {
+	s := newShop(t, `CREATE TABLE p (id int PRIMARY KEY, code int UNIQUE);
+		CREATE TABLE c (id int PRIMARY KEY, keeps int REFERENCES p ON DELETE RESTRICT, code int REFERENCES p (code),
+			falls int REFERENCES p ON DELETE CASCADE, loses int REFERENCES p ON DELETE SET NULL);
+		INSERT INTO p VALUES (1, 1), (2, 2), (3, 3), (4, 4); INSERT INTO c VALUES (1, 1, 2, NULL, 4), (2, NULL, NULL, 4, NULL)`)
+	s.read("{table: p, owner: shared, constraints: true}, {table: c, owner: shared, constraints: true}")
+	type parent struct {
+		ID   int `grid:"id,key"`
+		Code int `grid:"code"`
+	}
+	parents := spaceOf[parent](s, "p")
+	for _, writes := range [][]parent{{{1, 0}, {1, 5}}, {{2, 6}, {3, 2}}, {{4, 0}}} { // no code is a delete
+		s.must(s.g.Transact(s.bounded(), func(tx *grid.Tx) (err error) {
+			for i := 0; i < len(writes) && err == nil; i++ {
+				if writes[i].Code == 0 {
+					_, err = parents.In(tx).Delete(writes[i].ID)
+				} else {
+					err = parents.In(tx).Write(writes[i])
+				}
+			}
+			return err
+		}))
+	}
+	s.wantInTable("SELECT concat((SELECT string_agg(p::text, '' ORDER BY id) FROM p), ' ', (SELECT string_agg(c::text, '') FROM c))", "(1,5)(2,6)(3,2) (1,1,2,,)")
+}

@@ -133,7 +133,7 @@ func (o *orderedSession) attempt(deletes bool, own []*heldGroup, write func() er
 
 // solve writes the steps of one transaction, or the net effect of the dead letters in own. Their order may have no valid
 // equivalent in SQL, since only each row's net effect is known. So it falls back to postponing what other rows are in
-// the way of, and then to spare values for unique ones that change hands.
+// the way of, and then to spare values for unique ones that change hands, and last to solveDeferred.
 func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
 	deletes := hasDelete(steps)
 	err := o.attempt(deletes, own, func() error { return o.run(steps) })
@@ -148,7 +148,7 @@ func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
 			return again
 		}
 	}
-	return err
+	return o.solveDeferred(steps, own, err)
 }
 
 // runPostponing writes steps one by one. One that fails because of other rows is retried before the next delete, so that
@@ -286,12 +286,19 @@ func (o *orderedSession) runTogether(steps []step) error {
 
 // runAround has the rows give up their unique values first, for constraints that are checked row by row.
 func (o *orderedSession) runAround(steps []step, null bool) error {
+	if err := o.vacate(steps, null); err != nil {
+		return err
+	}
+	return o.runPostponing(wholeRows(steps))
+}
+
+func (o *orderedSession) vacate(steps []step, null bool) error {
 	for _, t := range (&round{session: o.session, known: o.known}).outcomes([]*bundle{bundleOf(steps)}) {
 		if err := t.vacate(o.session, null); err != nil {
 			return err
 		}
 	}
-	return o.runPostponing(wholeRows(steps))
+	return nil
 }
 
 // bundleOf returns the changes of steps as a bundle.
