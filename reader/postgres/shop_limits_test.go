@@ -23,12 +23,12 @@ type item struct {
 	N  int `grid:"n"`
 }
 
-// With the settings that a plan proposes, the grid refuses what the table would refuse, at every port.
+// With enforce, which a plan proposes, the grid refuses what the table would refuse, at every port.
 func TestColumnLimits(t *testing.T) {
 	s := newShop(t, itemsSchema)
 	plan, err := sinkkinds.PlanReader(s.bounded(), "env:SHOP_DSN", []string{"items"}, source.OwnerGrid)
 	s.must(err)
-	s.add(plan)
+	s.add(strings.Replace(plan, "    constraints: true\n", "", 1))
 	for value, want := range map[string]string{
 		`{"name":"abcdefg"}`:           "field name would have 7 characters, and its column holds at most 5",
 		`{"n":1}`:                      "field name is missing",

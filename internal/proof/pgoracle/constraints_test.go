@@ -8,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
@@ -79,6 +79,7 @@ func (s *stand) runConstrained(t *testing.T, c *Constrained) {
 			r.compare()
 		}
 	}
+	r.verify()
 	r.must(r.g.RemoveReader(t.Context(), c.Name(), false))
 	for _, name := range c.Names {
 		r.must(r.g.DropSpace(t.Context(), c.Space(name)))
@@ -291,37 +292,45 @@ func (r *trialRun) rulesOf(refusal *pgconn.PgError, w *Write) []Rule {
 	})
 }
 
-// compare requires that nothing was rejected, and that entries, tables and reference are equal.
+// compare requires that nothing was rejected, and that the tables equal the reference.
 func (r *trialRun) compare() {
 	ctx, cancel := context.WithTimeout(r.Context(), patience)
 	defer cancel()
-	if err := r.g.FlushSink(ctx, r.c.Name()); err != nil {
-		letters, _ := r.app.letters() // the error is what counts
-		for i := range letters {
-			r.Logf("dead letter %s: %s", r.app.keyOf(&letters[i]), letters[i].Reason)
-		}
-		r.Fatal(err)
+	r.must(r.g.FlushSink(ctx, r.c.Name()))
+	letters, err := r.app.letters()
+	r.must(err)
+	if at := slices.IndexFunc(letters, func(l grid.DeadLetter) bool { return !l.Parked }); at >= 0 {
+		r.Fatalf("%s has a dead letter: %s", r.app.keyOf(&letters[at]), letters[at].Reason)
 	}
-	compared, err := r.g.VerifyReader(ctx, r.c.Name())
+	rows := r.read("")
+	for _, k := range SortedKeys(rows, r.rows) {
+		if found := difference(k, "the table", "SQL", rows[k], r.rows[k], func(string) bool { return true }); len(found) > 0 {
+			r.Fatalf("%s\nrejected: %q", found[0], r.rejections())
+		}
+	}
+}
+
+// rejections returns the reasons for which shared tables have rejected transactions.
+func (r *trialRun) rejections() map[Key]string {
+	jobs := map[Key]string{}
+	for _, name := range r.c.Names {
+		r.c.Tables = append(r.c.Tables, &Table{Name: name})
+	}
+	if r.c.Owner == "shared" {
+		r.must(r.g.WaitReader(r.Context(), r.c.Name()))
+		r.must(r.app.takeJobs(jobs))
+	}
+	return jobs
+}
+
+// verify requires that entries and rows are equal.
+func (r *trialRun) verify() {
+	compared, err := r.g.VerifyReader(r.Context(), r.c.Name())
 	r.must(err)
 	for _, x := range compared {
-		if x.Missing+x.Extra+x.Different > 0 {
-			r.Errorf("entries differ from their rows: %+v", x)
+		if x.Missing+x.Extra+x.Different+x.Changing > 0 {
+			r.Fatalf("entries differ from their rows: %+v", x)
 		}
-	}
-	if rows := r.read(""); !maps.EqualFunc(rows, r.rows, maps.Equal) {
-		for _, k := range SortedKeys(rows, r.rows) {
-			for _, text := range difference(k, "the table", "SQL", rows[k], r.rows[k], func(string) bool { return true }) {
-				r.Error(text)
-			}
-		}
-	}
-	if r.Failed() {
-		jobs := map[Key]string{}
-		for _, name := range r.c.Names {
-			r.c.Tables = append(r.c.Tables, &Table{Name: name})
-		}
-		r.Fatalf("rejected: %q, %v", jobs, r.app.takeJobs(jobs))
 	}
 }
 
