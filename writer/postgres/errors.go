@@ -3,6 +3,7 @@ package postgres
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -80,11 +81,14 @@ func duplicate(err error) bool {
 	return ok && pg.Code == "23505"
 }
 
+// otherRowsCodes are the SQLSTATEs of ofOtherRows. From PostgreSQL 18 on, RESTRICT has 23001 instead of 23503.
+var otherRowsCodes = []string{"23001", "23503", "23505", "23P01"}
+
 // ofOtherRows reports whether a row is refused because of others: for a foreign key, or
 // because another row has a value that only one may have.
 func ofOtherRows(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Code == "23503" || pg.Code == "23505" || pg.Code == "23P01")
+	return ok && slices.Contains(otherRowsCodes, pg.Code)
 }
 
 // explain gives errors of the database that an operator has to settle their

@@ -164,7 +164,9 @@ func (t *outcome) spare(c *layoutColumn) string {
 	switch c.typ.name {
 	case "smallint", "integer", "bigint", "numeric", "double precision":
 		return above
-	case "timestamp with time zone":
+	case "date":
+		return above + "::integer"
+	case "timestamp with time zone", "timestamp without time zone":
 		return above + " * interval '1 day'"
 	case "text", "character varying":
 		return "left(" + random + "::text, 8) || t." + quote(c.name)

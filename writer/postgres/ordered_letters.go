@@ -63,7 +63,7 @@ func (o *orderedSession) sealHeld() error {
 
 // dependentReason reports whether a stored reason is that of an error for which ofOtherRows holds.
 func dependentReason(reason string) bool {
-	return slices.ContainsFunc([]string{"23503", "23505", "23P01"}, func(code string) bool { return strings.Contains(reason, "(SQLSTATE "+code+")") })
+	return slices.ContainsFunc(otherRowsCodes, func(code string) bool { return strings.Contains(reason, "(SQLSTATE "+code+")") })
 }
 
 // heldLetter is a row of the table dead_letter.

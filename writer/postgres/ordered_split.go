@@ -17,7 +17,7 @@ var errNewTransaction = errors.New("postgres: the batch continues in a new trans
 // needsNewTransaction reports whether err is a refusal that the earlier writes of this transaction may have caused.
 func (o *orderedSession) needsNewTransaction(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || !o.wrote || !forGood(err) || pg.Code == "23503" { // a foreign key does not depend on the time
+	if !ok || !o.wrote || !forGood(err) || pg.Code == "23503" || pg.Code == "23001" { // a foreign key does not depend on the time
 		return false
 	}
 	s := stepOf(err)
