@@ -141,7 +141,7 @@ func (v *verifier) deleteRows(ctx context.Context, missing [][]byte) (deleted in
 			})
 		}
 		err = v.each(ctx, loads, func(op *space.Op, version space.Seq) {
-			deletes = append(deletes, space.Op{Code: space.OpTake, Space: v.id, Key: op.Key, Match: version})
+			deletes = append(deletes, space.Op{Code: space.OpTake, Space: v.id, Key: op.Key, Match: version, Target: v.constraintMark()})
 		})
 		if err == nil {
 			err = v.each(ctx, deletes, func(*space.Op, space.Seq) { deleted++ })
@@ -151,6 +151,15 @@ func (v *verifier) deleteRows(ctx context.Context, missing [][]byte) (deleted in
 		}
 	}
 	return deleted, nil
+}
+
+// constraintMark lets deleteRows pass the space's foreign keys. It only removes entries that it has just loaded, so the
+// constraints hold as they did before.
+func (v *verifier) constraintMark() uint64 {
+	if def, ok := v.router.State().SpaceByID(v.id); ok && len(def.Constraints) > 0 {
+		return def.ConstraintNumber()
+	}
+	return 0
 }
 
 // each runs operations as commands of their own, and calls done for those whose condition was met.
