@@ -39,7 +39,8 @@ func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions,
 	if err != nil {
 		return nil, err
 	}
-	if c.Layout = layout; def.Source.Number != 0 {
+	c.Layout = layout
+	if def.Source.Number != 0 {
 		g.keepCurrent() // a migration may take a column away
 	}
 	return &Space[T]{g: g, def: *def, codec: c, typed: c.Declare(def), warned: new(atomic.Bool)}, nil

@@ -79,7 +79,8 @@ func TableWith[T any](u *Unit, name string, owner Owner, o TableOptions) *grid.S
 	}
 	s := new(grid.Space[T])
 	u.add("space", name, func() {
-		if u.spaces[s] = name; len(u.tables.declared) == 0 {
+		u.spaces[s] = name
+		if len(u.tables.declared) == 0 {
 			u.mu.rules = append(u.mu.rules, unittables.WorkerRules(u.name)...)
 		}
 		u.tables.declared = append(u.tables.declared, unittables.Table{

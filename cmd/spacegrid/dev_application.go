@@ -91,7 +91,8 @@ func (a *app) runApplication(c *cobra.Command, f *applicationFlags, dir string, 
 		Args:   []string{"--name=dev", "--dir=" + data, "--drain-delay=0s", "--app=" + f.app},
 		Ignore: []string{data, filepath.Join(abs, "bin"), filepath.Join(abs, "data")}, // the last is that of unit run
 	}
-	if run.Env = f.environment(); f.postgres != "" && noApplyFile == nil {
+	run.Env = f.environment()
+	if f.postgres != "" && noApplyFile == nil {
 		run.Args = append(run.Args, "--apply="+applyFile)
 	}
 	given, err := memberArgs(c.LocalNonPersistentFlags())

@@ -56,7 +56,8 @@ func ParseConstraint(spaceName, text string) (space.Constraint, error) {
 
 func (c *Constraint) parse(spaceName string) (space.Constraint, error) {
 	out, suffix := parseRule(strings.TrimSpace(c.Rule))
-	switch out.Name = c.Name; {
+	out.Name = c.Name
+	switch {
 	case out.Kind == 0:
 		return out, refuse(constraintForms, "%q is no constraint", c.Rule)
 	case out.Name == "" && out.Kind == space.Check:
@@ -142,7 +143,8 @@ func ruleText(c *space.Constraint) string {
 func namesText(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
-		if quoted[i] = name; !plainName.MatchString(name) {
+		quoted[i] = name
+		if !plainName.MatchString(name) {
 			quoted[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 		}
 	}

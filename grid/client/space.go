@@ -40,7 +40,8 @@ func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOpti
 	if err != nil {
 		return nil, err
 	}
-	if c.Layout = layout; def.Source.Number != 0 {
+	c.Layout = layout
+	if def.Source.Number != 0 {
 		g.remote.KeepCurrent() // a migration may take a column away
 	}
 	return &Space[T]{g: g, def: def, codec: c, typed: c.Declare(def)}, nil

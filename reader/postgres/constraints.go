@@ -44,7 +44,8 @@ func (db *database) currentTables(ctx context.Context) ([]*table, error) {
 	stamps, err := readStamps(ctx, db.pool, db.config.Tables...)
 	tables := make([]*table, len(stamps))
 	for i := 0; i < len(stamps) && err == nil; i++ {
-		if tables[i] = db.described[i].Load(); tables[i] == nil || tables[i].stamp != stamps[i] {
+		tables[i] = db.described[i].Load()
+		if tables[i] == nil || tables[i].stamp != stamps[i] {
 			tables[i], err = db.describeAgain(ctx, i)
 		}
 	}

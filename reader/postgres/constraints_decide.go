@@ -61,6 +61,9 @@ func (c *constraintCatalog) decide(tables []*table, assumed bool) []source.Table
 	for i, described := range tables {
 		t := all[described.codec.Table.OID]
 		decided[i] = source.TableConstraints{List: append(t.uniques(), t.list...), DefaultsBytes: t.defaultsBytes()}
+		for j := range t.codec.Table.Columns {
+			decided[i].Columns = append(decided[i].Columns, t.codec.Table.Columns[j].Name)
+		}
 		if t.checked {
 			checks := where(c.checks, func(x *checkFacts) bool { return x.Table == t.codec.Table.OID })
 			decided[i].List = slices.Concat(decided[i].List, t.checks(checks), t.columnConstraints())

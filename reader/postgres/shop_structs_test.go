@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 	"github.com/spacegrid/spacegrid/reader/postgres"
 )
@@ -166,9 +168,9 @@ func sell[T stockBefore | stockAfter](s *shop, field string, rounds *atomic.Int6
 // A field and its column are renamed under load, with a rollback of the program and then of the table. No request fails or
 // reads zero, and the tables get every write.
 func TestRenameUnderLoad(t *testing.T) {
-	s := newShop(t, `CREATE TABLE owned (id int PRIMARY KEY, qty int NOT NULL DEFAULT 5); CREATE TABLE shared (LIKE owned INCLUDING ALL);
+	s := newShop(t, `CREATE TABLE owned (id int PRIMARY KEY, qty int NOT NULL DEFAULT 5 CHECK (qty > 0)); CREATE TABLE shared (LIKE owned INCLUDING ALL);
 		CREATE TABLE followed (LIKE owned INCLUDING ALL); INSERT INTO owned VALUES (1), (2); INSERT INTO shared TABLE owned; INSERT INTO followed TABLE owned`)
-	s.read("{table: owned, owner: grid, enforce: true}, {table: shared, owner: shared}, {table: followed}")
+	s.read("{table: owned, owner: grid, enforce: true, constraints: true}, {table: shared, owner: shared}, {table: followed}")
 	var rounds atomic.Int64
 	progress := func() {
 		since := rounds.Load()
@@ -193,6 +195,17 @@ func TestRenameUnderLoad(t *testing.T) {
 	progress()
 	stopOld()
 	migrate("qty", "stock", 70)
+	// The table's constraints name the new column, and go on to check the stored field.
+	s.sql("ALTER TABLE owned ADD CONSTRAINT room CHECK (stock < 1000000)")
+	owned := tableOf[stockAfter](s, "owned")
+	s.eventually("the new constraint", func() bool {
+		def, err := s.g.Describe(s.bounded(), "owned")
+		return err == nil && slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return c.Name == "room" })
+	})
+	for qty, name := range map[int]string{-1: "owned_qty_check", 1000000: "room"} {
+		_, err := owned.Write(s.bounded(), stockAfter{3, qty})
+		s.mentions(fmt.Sprint(err), name)
+	}
 	stopOld = sell[stockBefore](s, "qty", &rounds)
 	progress()
 	stopNew()

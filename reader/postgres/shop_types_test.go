@@ -129,7 +129,8 @@ func (o *typeOracle) keys(condition, order string) (keys []string, err error) {
 		for _, e := range page.Values {
 			keys = append(keys, string(e.Key))
 		}
-		if options.After = page.Next; err != nil || page.Next == "" {
+		options.After = page.Next
+		if err != nil || page.Next == "" {
 			return keys, err
 		}
 	}

@@ -99,7 +99,8 @@ func callAll(ctx context.Context, r Router, caller Caller, calls []*router.Call)
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if c.Reply, c.Err = call(ctx, caller, c); c.Err == nil && c.Reply.Code == space.OK {
+			c.Reply, c.Err = call(ctx, caller, c)
+			if c.Err == nil && c.Reply.Code == space.OK {
 				readVersions(ctx, r, c)
 			}
 		})

@@ -46,7 +46,8 @@ func (c *VerifyConstraint) apply(d *draft) Reply {
 		return Reply{}
 	}
 	x := &def.Constraints[at]
-	if x.Verified, x.Violation = c.Violation == "", c.Violation; def.Validate() != nil {
+	x.Verified, x.Violation = c.Violation == "", c.Violation
+	if def.Validate() != nil {
 		x.Violation = "?" // there is no room for more
 	}
 	if def.Validate() == nil && (x.Verified || x.Violation != d.Spaces[i].Constraints[at].Violation) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -28,6 +29,7 @@ func (h *Handle) alterConstraints(ctx context.Context, name string, c *control.A
 	if err != nil {
 		return before, err
 	}
+	c = h.withStoredNames(&before, c)
 	if _, err := h.Router.Control(ctx, c); err != nil {
 		return space.Definition{}, AsRefusal(err)
 	}
@@ -38,6 +40,20 @@ func (h *Handle) alterConstraints(ctx context.Context, name string, c *control.A
 		}
 	}
 	return def, err
+}
+
+// withStoredNames returns the alteration with the aliases in its constraints resolved, since entries do not have those names.
+func (h *Handle) withStoredNames(def *space.Definition, c *control.AlterSpace) *control.AlterSpace {
+	stored := *c
+	stored.AddConstraints = nil
+	for i := range c.AddConstraints {
+		parent, exists := h.Router.State().Space(c.AddConstraints[i].Parent)
+		if !exists {
+			parent = &space.Definition{}
+		}
+		stored.AddConstraints = append(stored.AddConstraints, declared.RenamedConstraint(&c.AddConstraints[i], def.StoredName, parent.StoredName))
+	}
+	return &stored
 }
 
 // awaitVerified returns the definition of a space once the given constraints are verified. A reader's rows are not waited for.

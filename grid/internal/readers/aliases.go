@@ -21,13 +21,7 @@ type fieldNames map[string]string
 
 func (n fieldNames) of(column string) string { return cmp.Or(n[column], column) }
 
-func (n fieldNames) ofAll(columns []string) []string {
-	fields := slices.Clone(columns)
-	for i := range fields {
-		fields[i] = n.of(fields[i])
-	}
-	return fields
-}
+func (n fieldNames) ofAll(columns []string) []string { return declared.RenamedNames(columns, n.of) }
 
 func (n fieldNames) ofFields(fields []space.Field) []space.Field {
 	renames := space.Definition{}
@@ -101,6 +95,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 			continue
 		}
 		d.Key, d.Fields, d.UUIDs = names.of(d.Key), names.ofFields(d.Fields), names.ofAll(d.UUIDs)
+		d.KeyColumns = names.ofAll(d.KeyColumns)
 		for j := range d.Indexes {
 			d.Indexes[j].Fields = names.ofAll(d.Indexes[j].Fields)
 		}

@@ -193,7 +193,8 @@ func (l *Layout) storedKeyFields(names []string, values Keys) (fields []byte, er
 	for i, name := range names {
 		m := space.Mutation{Code: space.MutSet, Field: name}
 		a, err := gocodec.NewArgument(values[i])
-		if m.Arg = a.Value; err == nil {
+		m.Arg = a.Value
+		if err == nil {
 			_, err = l.Plan.Check(&m, a)
 		}
 		if err == nil {

@@ -104,7 +104,8 @@ func (s *Spec) readTypes(d *decoder) {
 	}
 	for range d.count(MaxGroupBy+MaxColumns, 2) {
 		x := sqlPath{string(d.bytes()), sqltype.Type(d.bytes())}
-		if s.sqlTypes = append(s.sqlTypes, x); x.of.Kind() != sqltype.Enum || x.of.Check() != nil {
+		s.sqlTypes = append(s.sqlTypes, x)
+		if x.of.Kind() != sqltype.Enum || x.of.Check() != nil {
 			d.fail()
 		}
 	}

@@ -73,7 +73,8 @@ func (l *sqlLeaf) refuse(hint, why string) *Error {
 
 func (b *sqlBinder) leaf(c cond) (cond, *Error) {
 	l := sqlLeaf{cond: c}
-	if l.of, l.path = b.typeIn(&c.left); l.of == "" {
+	l.of, l.path = b.typeIn(&c.left)
+	if l.of == "" {
 		l.of, l.path = b.typeIn(&c.right)
 	}
 	switch {

@@ -121,7 +121,8 @@ func (k *Keeper) instances(ctx context.Context) (all []instance, _ error) {
 		if bytes.HasSuffix(e.Key, []byte(stateSuffix)) || json.Unmarshal(e.Value, &x) != nil {
 			continue
 		}
-		if x.worker = strings.Contains(x.key, workerInfix); strings.HasPrefix(x.key, x.Name+workerInfix) || !x.worker && strings.HasPrefix(x.key, x.Name+memberInfix) {
+		x.worker = strings.Contains(x.key, workerInfix)
+		if strings.HasPrefix(x.key, x.Name+workerInfix) || !x.worker && strings.HasPrefix(x.key, x.Name+memberInfix) {
 			all = append(all, x)
 		}
 	}

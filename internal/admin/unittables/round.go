@@ -30,7 +30,8 @@ type round struct {
 }
 
 func (r *round) read(ctx context.Context) (err error) {
-	if r.all, err = r.instances(ctx); err == nil {
+	r.all, err = r.instances(ctx)
+	if err == nil {
 		r.stored, err = readState(ctx, r.g, r.unit)
 	}
 	return err
@@ -150,7 +151,8 @@ func (r *round) adopt(ctx context.Context, x *instance) (problems []string, _ er
 			return nil, errUnknown
 		}
 		b = bound{Settings: s, Catalog: catalog, Columns: catalog.Readable(), Follow: b.Follow && !s.NoFollow, Foreign: reader != "" && reader != r.unit}
-		if next.Tables[s.Space] = b; s.Owner == source.OwnerGrid && !s.NoFollow && !b.Follow {
+		next.Tables[s.Space] = b
+		if s.Owner == source.OwnerGrid && !s.NoFollow && !b.Follow {
 			undecided = append(undecided, s.Table)
 		}
 	}
@@ -179,7 +181,8 @@ func (r *round) decideFollowing(ctx context.Context, next *state, names []string
 	}
 	for name := range next.Tables {
 		if b := next.Tables[name]; err == nil && slices.Contains(names, b.Table) {
-			if b.Follow = slices.Contains(followed, b.Table); !b.Follow {
+			b.Follow = slices.Contains(followed, b.Table)
+			if !b.Follow {
 				r.config.Logger.Warn("the database does not let the grid follow a table, so entries do not get what other writers do to their rows",
 					"unit", r.unit, "table", b.Table, "hint", "spacegrid reader plan --owner grid says what is missing")
 			}
@@ -239,7 +242,7 @@ func (r *round) release(ctx context.Context) {
 		return
 	}
 	if err := r.alter(ctx, &next); err != nil {
-		r.config.Logger.Warn("tables that a unit no longer declares stay with its reader for now", "unit", r.unit, "spaces", released, "err", err)
+		r.config.Logger.Warn("tables that a unit no longer declares stay with its reader, and their removal is tried again", "unit", r.unit, "spaces", released, "err", err)
 		return
 	}
 	r.config.Logger.Warn("a unit no longer declares some tables, so their spaces are ordinary ones now; drop them to free their memory", "unit", r.unit, "spaces", released)

@@ -19,7 +19,8 @@ func column(name string) (pgexpr.Column, error) {
 	if !ok {
 		return c, errors.New("it is not mapped")
 	}
-	if c.Field, c.Comparable = name, name != "email"; name == pgexpr.DomainValue {
+	c.Field, c.Comparable = name, name != "email"
+	if name == pgexpr.DomainValue {
 		c.Field = "n"
 	}
 	return c, nil

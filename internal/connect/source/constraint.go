@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // migrationBytes is the room that constraints leave in a definition for the state of a migration, without which the sink would wait.
@@ -27,6 +29,8 @@ type TableConstraints struct {
 	// KeyFields is for a space that needs space.Definition.KeyFields.
 	KeyFields []string
 	Limits    space.Limits
+	// Columns names all columns, so that those can be told whose name is an alias in the space.
+	Columns []string
 	// DefaultsBytes estimates the room that the table's defaults take in the definition.
 	DefaultsBytes int
 }
@@ -49,6 +53,7 @@ type Constraint struct {
 // Constrain returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which
 // those are Unchecked that a space cannot take. Unique constraints get room first, then foreign keys, then checks. It is pure.
 func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
+	tables = withStoredNames(spaces, tables)
 	defs, lists := make([]space.Definition, len(spaces)), make([][]Constraint, len(spaces))
 	for i := range spaces {
 		def := &defs[i]
@@ -56,7 +61,8 @@ func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.De
 		def.Constraints = slices.DeleteFunc(def.Constraints, func(c space.Constraint) bool {
 			return c.Kind != space.Referenced || spaceNamed(spaces, c.Parent) >= 0
 		})
-		if def.Source.Limits = tables[i].Limits; len(def.KeyNames()) == 0 {
+		def.Source.Limits = tables[i].Limits
+		if len(def.KeyNames()) == 0 {
 			def.KeyFields = tables[i].KeyFields
 		}
 	}
@@ -76,6 +82,42 @@ func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.De
 		defs[i].Constraints = slices.DeleteFunc(defs[i].Constraints, func(c space.Constraint) bool { return c.Kind == space.Referenced })
 	}
 	return defs, lists
+}
+
+// withStoredNames returns the constraints with the names that entries have for the columns. They differ after a declared rename.
+func withStoredNames(spaces []space.Definition, tables []TableConstraints) []TableConstraints {
+	stored := func(at int) func(string) string {
+		var fields map[string]string
+		if at >= 0 {
+			fields = spaces[at].AliasedColumns(tables[at].Columns)
+		}
+		return func(column string) string { return cmp.Or(fields[column], column) }
+	}
+	all := slices.Clone(tables)
+	for i := range all {
+		t, own := &all[i], stored(i)
+		t.List, t.KeyFields = slices.Clone(t.List), declared.RenamedNames(t.KeyFields, own)
+		for j := range t.List {
+			c := &t.List[j]
+			c.Fields = declared.RenamedNames(c.Fields, own)
+			if c.Rule != nil {
+				c.Rule = new(declared.RenamedConstraint(c.Rule, own, stored(spaceNamed(spaces, c.Rule.Parent))))
+			}
+		}
+		if len(spaces[i].Aliases) == 0 {
+			continue
+		}
+		list := t.Limits.List()
+		for j := range list {
+			list[j].Field = own(list[j].Field)
+		}
+		var err error
+		t.Limits, err = space.NewLimits(list)
+		if err != nil { // the longer names do not fit, which the follower of the limits reports
+			t.Limits = spaces[i].Source.Limits
+		}
+	}
+	return all
 }
 
 // fitting is the definitions with the constraints that they have taken so far.

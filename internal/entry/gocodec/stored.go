@@ -43,7 +43,8 @@ func StoredFields(t reflect.Type) (fields []StoredField) {
 			Name: f.name, Was: f.was, GoName: declared.Name, GoType: f.goType, OmitEmpty: f.omitEmpty, Options: options,
 			Optional: slices.Contains(options, "optional"), Key: slices.Contains(options, "key"), Auto: slices.Contains(options, "auto"),
 		}
-		if x.Type, x.Form = f.plan.Stored(); f.form == Decimal {
+		x.Type, x.Form = f.plan.Stored()
+		if f.form == Decimal {
 			x.Form = Decimal
 		}
 		x.Nullable = f.plan.mayBeNil() || f.plan.zeroIsNull || f.plan.form == Nullable || f.plan.form == Date
@@ -92,7 +93,8 @@ func StoredNames(fields []StoredField, def *space.Definition) (names map[string]
 		if names == nil {
 			names = map[string]string{}
 		}
-		if names[f.Name] = stored; f.Was != "" {
+		names[f.Name] = stored
+		if f.Was != "" {
 			names[f.Was] = stored
 		}
 	}

@@ -31,7 +31,8 @@ func (f *Flags) checkDatabase() error {
 
 // keepTables connects the tables of units with the member's database, until stop is called.
 func (p *Process) keepTables(ctx context.Context, g *grid.Grid, log *slog.Logger) (stop func()) {
-	if engine.Host(g).Database.None = p.database == noDatabase; p.database == "" || p.database == noDatabase || g.Node() == nil {
+	engine.Host(g).Database.None = p.database == noDatabase
+	if p.database == "" || p.database == noDatabase || g.Node() == nil {
 		return func() {}
 	}
 	keeper := unittables.NewKeeper(g, unittables.Config{Database: sinkkinds.Database(p.database), Kind: sinkkinds.Postgres, From: p.database, Logger: log})

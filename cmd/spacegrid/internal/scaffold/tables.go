@@ -116,7 +116,8 @@ func (app *Tables) Files(name string) (map[string][]byte, error) {
 		}
 		var b bytes.Buffer
 		err := t.Execute(&b, data)
-		if files[file] = b.Bytes(); err == nil && strings.HasSuffix(file, ".go") {
+		files[file] = b.Bytes()
+		if err == nil && strings.HasSuffix(file, ".go") {
 			files[file], err = format.Source(b.Bytes())
 		}
 		if err != nil {

@@ -122,7 +122,8 @@ func (f *field) setType() {
 	}
 	// A pointer tells null from zero, and zero from asking for the column's default.
 	nilable := goType == "any" || strings.HasPrefix(goType, "[]")
-	if f.Type = goType; !nilable && !f.key && (!d.NotNull || d.Computed && zeroIsValue) {
+	f.Type = goType
+	if !nilable && !f.key && (!d.NotNull || d.Computed && zeroIsValue) {
 		f.Type = "*" + goType
 	}
 }

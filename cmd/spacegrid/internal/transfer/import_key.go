@@ -57,7 +57,8 @@ func newKeySpec(flag, keyField string) *keySpec {
 func keyFieldsFlag(def *space.Definition) string {
 	steps := make([]string, len(def.KeyFields))
 	for i, name := range def.KeyFields {
-		if steps[i] = name; strings.ContainsAny(name, `,."`) {
+		steps[i] = name
+		if strings.ContainsAny(name, `,."`) {
 			steps[i] = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 		}
 	}

@@ -1,0 +1,30 @@
+package declared
+
+import (
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
+)
+
+// RenamedConstraint returns a constraint with other names for the fields of its own space and for those of its parent.
+// A condition that does not parse stays as it is, for the validation to report.
+func RenamedConstraint(c *space.Constraint, own, parent func(name string) string) space.Constraint {
+	renamed := *c
+	renamed.Fields, renamed.ParentFields = RenamedNames(c.Fields, own), RenamedNames(c.ParentFields, parent)
+	if before, err := predicate.Parse(c.Condition); err == nil && c.Condition != "" {
+		if after, err := before.Rename(own); err == nil && after != before {
+			renamed.Condition = after.String()
+		}
+	}
+	return renamed
+}
+
+// RenamedNames returns the result of rename for each of the names.
+func RenamedNames(names []string, rename func(name string) string) []string {
+	renamed := slices.Clone(names)
+	for i := range renamed {
+		renamed[i] = rename(renamed[i])
+	}
+	return renamed
+}
