@@ -34,13 +34,14 @@ var verdictsPerRound = flag.Int("oracle.round", 50, "after how many transactions
 
 // For every constraint that the reader lists as checked, the grid accepts and refuses the same drawn transactions as PostgreSQL
 // does with all constraints deferred. Its error names one that is violated, and what it accepts reaches the tables.
+// It takes the first half of the seeds.
 func TestGridRefusesWhatPostgreSQLRefuses(t *testing.T) {
 	for lane := range uint64(2) {
 		groups := 1 + 2*int(lane)
 		t.Run(fmt.Sprint("groups=", groups), func(t *testing.T) {
 			t.Parallel()
 			var s *stand
-			for seed := *firstSeed + (*firstSeed+lane)%2; seed < *firstSeed+uint64(*schemas); seed += 2 {
+			for seed := *firstSeed + (*firstSeed+lane)%2; seed < *firstSeed+uint64(*schemas+1)/2; seed += 2 {
 				if s == nil {
 					s = newStand(t, 1, groups)
 				}

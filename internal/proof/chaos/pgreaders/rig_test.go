@@ -121,11 +121,11 @@ func (r *rig) cli(args ...string) string {
 	return out
 }
 
-// addReader plans the reader shop for tables, and adds it.
+// addReader plans the reader shop for tables, and adds it. It leaves the constraints to the database, whose refusals the sink must handle.
 func (r *rig) addReader(owner string, tables ...string) {
 	r.Helper()
 	plan := r.cli(append([]string{"reader", "plan", "--from", "env:" + dsnEnv, "--owner", owner}, tables...)...)
-	r.cli("reader", "add", "shop", "--config", plan)
+	r.cli("reader", "add", "shop", "--config", strings.ReplaceAll(plan, "    constraints: true\n", ""))
 }
 
 // host returns the member that runs the reader.
