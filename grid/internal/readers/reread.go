@@ -48,6 +48,7 @@ type databaseError struct{ error }
 type rereader struct {
 	*run
 	from     source.Rereader
+	records  source.Sharer // nil if the source keeps none
 	table    int
 	name     string // of the table
 	def      *space.Definition
@@ -70,8 +71,9 @@ type rereader struct {
 }
 
 func (r *run) newRereader(db *database, from source.Rereader, table int, def *space.Definition, reported chan struct{}) *rereader {
+	records, _ := db.Source.(source.Sharer)
 	x := &rereader{
-		run: r, from: from, table: table, name: db.tables[table].Name, def: def,
+		run: r, from: from, records: records, table: table, name: db.tables[table].Name, def: def,
 		reported: reported, planned: make(chan struct{}, 1), arrived: make(chan struct{}, 1),
 	}
 	x.mu.source, x.mu.at = &def.Source, make([]space.Position, len(r.router.State().Table))

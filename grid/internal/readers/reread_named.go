@@ -57,11 +57,10 @@ func (x *rereader) sweepAgain() {
 
 // nameRecorded makes the keys wait of which the sink has records. That finds those that an earlier host has left.
 func (x *rereader) nameRecorded(ctx context.Context, now bool) error {
-	records, ok := x.from.(source.Sharer)
-	if !ok || !now && time.Since(x.looked) < probeEvery {
+	if x.records == nil || !now && time.Since(x.looked) < probeEvery {
 		return nil
 	}
-	keys, err := records.RecordedKeys(ctx, x.def.ID, maxRecordedKeys)
+	keys, err := x.records.RecordedKeys(ctx, x.def.ID, maxRecordedKeys)
 	if err != nil {
 		return databaseError{err}
 	}
@@ -83,8 +82,8 @@ func (x *rereader) forgetObsolete(ctx context.Context) error {
 		}
 		obsolete, w.obsolete, w.rejections = w.obsolete, map[string]source.RowRecord{}, 0
 	})
-	if records, ok := x.from.(source.Sharer); ok && len(obsolete) > 0 {
-		if err := records.ForgetRows(ctx, x.def.ID, obsolete); err != nil {
+	if x.records != nil && len(obsolete) > 0 {
+		if err := x.records.ForgetRows(ctx, x.def.ID, obsolete); err != nil {
 			return databaseError{err}
 		}
 	}
