@@ -98,6 +98,8 @@ type txEntry struct {
 	// table says that the space is a reader's. incomplete is its definition if a write may lack the columns with defaults.
 	table      bool
 	incomplete *space.Definition
+	// given is the value of a typed write to a table without the defaults that entry has got, until the program reads those.
+	given []byte
 
 	// def is nil in the parent of steps, which have checked the constraints. checked has the fields with which those last
 	// held, at first the stored ones, and mark tells the partition so: see Tx.CheckConstraints.
@@ -281,6 +283,7 @@ func (tx *Tx) put(x *txEntry, e Entry) {
 	}
 	tx.bytes += len(e.Value)
 	tx.placeWrite(x)
+	x.given = nil
 	if x.entry, x.present, x.written, x.elements = e, true, true, nil; x.job != nil {
 		x.job.waiting = nil
 	}

@@ -101,13 +101,35 @@ func (tx *Tx) writeTyped(def, current *space.Definition, codec entryFinisher, e 
 	var stored []byte
 	if present && x.looked && x.entry.Kind == Fields {
 		stored = x.entry.Value
+		if x.written && x.given != nil { // a default that the program has not seen is not one that it has cleared
+			stored = x.given
+		}
 	}
 	if e, err = codec.Finish(current, e, stored); err != nil {
 		return err
 	}
-	if !present || !keepLease {
-		return tx.Write(def.Name, e)
+	if present && keepLease {
+		err = tx.writeKeepingLease(def, x, e)
+	} else {
+		err = tx.Write(def.Name, e)
 	}
+	if err == nil {
+		tx.noteGiven(current, e.Key, e.Value)
+	}
+	return err
+}
+
+// noteGiven sets txEntry.given, if the space is a table and the transaction has written the entry. current may be nil.
+func (tx *Tx) noteGiven(current *space.Definition, key, value []byte) {
+	if current == nil || current.Source.Number == 0 {
+		return
+	}
+	if x := tx.lookup(txnKey{current.ID, string(key)}); x != nil && x.written {
+		x.given = value
+	}
+}
+
+func (tx *Tx) writeKeepingLease(def *space.Definition, x *txEntry, e Entry) error {
 	lease, keeps := tx.leaseKept(x)
 	deadline := x.entry.Deadline
 	if err := tx.Write(def.Name, e); err != nil {
@@ -131,6 +153,7 @@ func (v TxSpace[T]) decodedAll(es []Entry, err error) ([]T, error) {
 	}
 	values := make([]T, len(es))
 	for i, e := range es {
+		v.tx.noteGiven(v.s.current(), e.Key, nil)
 		if err := v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
 			return nil, err
 		}
@@ -171,6 +194,7 @@ func (v TxSpace[T]) Delete(key any) (bool, error) {
 func (v TxSpace[T]) decoded(e Entry, err error) (T, error) {
 	var value T
 	if err == nil {
+		v.tx.noteGiven(v.s.current(), e.Key, nil)
 		err = v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &value)
 	}
 	return value, err

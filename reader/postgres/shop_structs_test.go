@@ -63,6 +63,31 @@ func TestTypedKeysOfTables(t *testing.T) {
 	s.must(err)
 }
 
+// A second write of a value keeps the defaults that the first one has got. Only a program that has read them can clear them.
+func TestSecondWriteKeepsDefaults(t *testing.T) {
+	type order struct {
+		ID    int     `grid:"id,key,auto"`
+		State *string `grid:"state,omitempty"`
+		Total int     `grid:"total"`
+	}
+	s := newShop(t, `CREATE TABLE orders (id serial PRIMARY KEY, state text DEFAULT 'new', total int UNIQUE)`)
+	s.read("{table: orders, owner: grid, constraints: true}")
+	orders := tableOf[order](s, "orders")
+	for i, between := range []func(*grid.Tx, int) error{
+		func(*grid.Tx, int) error { return nil },
+		func(tx *grid.Tx, _ int) error { return tx.CheckConstraints() },
+		func(tx *grid.Tx, id int) error { _, err := orders.In(tx).Read(id); return err },
+	} {
+		s.must(s.g.Transact(s.bounded(), func(tx *grid.Tx) error {
+			var o order
+			err := orders.In(tx).Insert(&o)
+			o.Total = i + 1
+			return errors.Join(err, between(tx, o.ID), orders.In(tx).Write(o))
+		}))
+	}
+	s.wantInTable("SELECT string_agg(concat(total, state), ' ' ORDER BY total) FROM orders", "1new 2new 3")
+}
+
 type (
 	stockBefore struct {
 		ID  int `grid:"id,key"`
