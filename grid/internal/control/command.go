@@ -140,7 +140,7 @@ type AlterSpace struct {
 	// These need space.LevelConstraints. An added constraint replaces one of its name.
 	AddConstraints  []space.Constraint
 	DropConstraints []string
-	// AddAliases needs that level too. One that contradicts an alias of the space is ignored.
+	// AddAliases needs that level too. One that contradicts an alias of the space, or has the name of a declared field, is ignored.
 	AddAliases []space.Alias
 }
 

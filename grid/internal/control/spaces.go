@@ -117,7 +117,8 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	}
 	c.alterFields(&def)
 	c.alterConstraints(&def)
-	def.AddAliases(c.AddAliases)
+	// A reader may have declared the field under its new name since the sender has looked.
+	def.AddAliases(slices.DeleteFunc(slices.Clone(c.AddAliases), func(a space.Alias) bool { return d.Spaces[i].Declares(a.Name) }))
 	if c.Lease != nil {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)

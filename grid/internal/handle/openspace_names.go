@@ -18,6 +18,8 @@ import (
 const (
 	// sampledEntries is how many entries tell which name a field has in a space that does not declare it.
 	sampledEntries = 256
+	// aliasAttempts limits the alterations that record the renames of a struct.
+	aliasAttempts = 2
 	// columnRefreshTimeout limits how long a read waits for the definition after a migration.
 	columnRefreshTimeout = 2 * time.Second
 )
@@ -36,7 +38,25 @@ func (h *Handle) firstAliases(l *typed.Layout) (aliases []space.Alias) {
 // declareRenames records in a space the renames that a struct declares, and returns the new definition. Below the level of
 // aliases only the result has them, and a later opening records them.
 func (h *Handle) declareRenames(ctx context.Context, l *typed.Layout, def *space.Definition) (space.Definition, error) {
-	var missing []space.Alias
+	current := *def
+	// The first attempt is ignored if it rests on a definition from before a reader has renamed the field.
+	for attempt := 0; ; attempt++ {
+		missing, err := h.missingAliases(ctx, l, &current)
+		if err != nil {
+			return space.Definition{}, err
+		}
+		if len(missing) == 0 || attempt == aliasAttempts || h.Router.State().Level < space.LevelConstraints {
+			current.AddAliases(missing)
+			return current, nil
+		}
+		current, err = h.AlterSpace(ctx, def.Name, &control.AlterSpace{Space: def.ID, AddAliases: missing})
+		if err != nil {
+			return space.Definition{}, err
+		}
+	}
+}
+
+func (h *Handle) missingAliases(ctx context.Context, l *typed.Layout, def *space.Definition) (missing []space.Alias, _ error) {
 	for i := range l.Stored {
 		f := &l.Stored[i]
 		if f.Was == "" || def.StoredName(f.Name) == def.StoredName(f.Was) {
@@ -44,7 +64,7 @@ func (h *Handle) declareRenames(ctx context.Context, l *typed.Layout, def *space
 		}
 		stored, err := h.storedName(ctx, def, f)
 		if err != nil {
-			return space.Definition{}, err
+			return nil, err
 		}
 		for _, name := range []string{f.Name, f.Was} {
 			if name != stored && def.StoredName(name) == name {
@@ -52,12 +72,7 @@ func (h *Handle) declareRenames(ctx context.Context, l *typed.Layout, def *space
 			}
 		}
 	}
-	if len(missing) > 0 && h.Router.State().Level >= space.LevelConstraints {
-		return h.AlterSpace(ctx, def.Name, &control.AlterSpace{Space: def.ID, AddAliases: missing})
-	}
-	local := *def
-	local.AddAliases(missing)
-	return local, nil
+	return missing, nil
 }
 
 // storedName finds the name under which an existing space has a renamed field. In doubt that is the former one, since the

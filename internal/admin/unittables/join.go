@@ -154,7 +154,7 @@ func (p *Presence) fits(s *state) bool {
 	for i := range p.self.Tables {
 		t := &p.self.Tables[i]
 		b, ok := s.Tables[t.Space]
-		if !ok || !b.equal(&t.Settings) || readerOf(p.g, t.Space) == "" || len(t.compare(&b.Catalog)) > 0 {
+		if !ok || !b.equal(&t.Settings) || readerOf(p.g, t.Space) == "" || len(t.compare(p.g, &b.Catalog)) > 0 {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -50,8 +51,21 @@ type Table struct {
 	Struct tablefit.Struct `json:"struct"`
 }
 
-func (t *Table) compare(catalog *tablefit.Table) []string {
-	return tablefit.Compare(&t.Struct, t.Table, catalog, t.writes())
+// compare lets a field stand for a column of another name if the space has both names for it, so that a version from before a
+// declared rename still fits.
+func (t *Table) compare(g *grid.Grid, catalog *tablefit.Table) []string {
+	def, exists := engine.Router(g).State().Space(t.Space)
+	s := t.Struct
+	s.Fields = slices.Clone(s.Fields)
+	for i := 0; exists && i < len(s.Fields); i++ {
+		f := &s.Fields[i]
+		for j := range catalog.Columns {
+			if name := catalog.Columns[j].Name; catalog.Column(f.Was) == nil && def.StoredName(name) == def.StoredName(f.Name) {
+				f.Was = name
+			}
+		}
+	}
+	return tablefit.Compare(&s, t.Table, catalog, t.writes())
 }
 
 // Unit is what one version of a unit declares.

@@ -126,7 +126,7 @@ func (r *round) judge(x *instance) (problems []string, err error) {
 		case !known:
 			err = errUnknown
 		default:
-			problems = append(problems, t.compare(&catalog)...)
+			problems = append(problems, t.compare(r.g, &catalog)...)
 		}
 	}
 	return problems, err

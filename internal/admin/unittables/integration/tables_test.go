@@ -258,7 +258,8 @@ func TestADeploymentFailsOrWaits(t *testing.T) {
 	}
 }
 
-// A migration that a running struct no longer fits raises an alarm, until a version with the new name has replaced it.
+// A migration that a running struct no longer fits raises an alarm, until a version has declared the rename.
+// The old version then fits again, so it can be rolled back to.
 func TestAMigrationRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
 	type renamed struct {
@@ -272,8 +273,6 @@ func TestAMigrationRaisesAnAlarm(t *testing.T) {
 	worker, err := grid.Dial(ctx, s.config.Listen)
 	must(t, err)
 	defer worker.Close()
-	next, _ := only[renamed]("products", processingunit.DatabaseOwns)
-	must(t, next.DeployWorkers(ctx, worker))
 
 	s.sql("ALTER TABLE products RENAME price TO unit_price")
 	s.await("the alarm", func() bool {
@@ -282,8 +281,20 @@ func TestAMigrationRaisesAnAlarm(t *testing.T) {
 	if p, err := products.Read(ctx, "tea"); err == nil && p.Price.IsZero() {
 		t.Error("the price reads as zero")
 	}
-	old.Drain()
+	must(t, g.WaitReader(ctx, "shop"))
+	next, _ := only[renamed]("products", processingunit.DatabaseOwns)
+	must(t, next.DeployWorkers(ctx, worker))
 	s.await("the end of the alarm", func() bool { return s.misfitAlarm(g) == "" })
+	next.Drain()
+	old, products = only[product]("products", processingunit.DatabaseOwns)
+	must(t, old.DeployWorkers(ctx, worker))
+	s.await("a read after the rollback", func() bool {
+		p, err := products.Read(ctx, "tea")
+		if err == nil && p.Price.IsZero() {
+			t.Error("the price reads as zero")
+		}
+		return err == nil
+	})
 }
 
 // A version may add and leave out tables. One stays with the reader while any instance declares it.
