@@ -23,15 +23,16 @@ var cloneDir string
 func (a *app) newCommand() *cobra.Command {
 	var sourcePath, database, owner string
 	c := &cobra.Command{
-		Use:        "new NAME [--from DSN [TABLE...]]",
+		Use:        "new NAME",
 		SuggestFor: []string{"init", "create"},
 		Short:      "Write a small application to start from",
 		Long: `Write a small application into the directory NAME, which must be absent or empty. It has a
 method, a view, a job, a live page and tests. spacegrid dev NAME runs it. Both need Go.
 
 With --from, the application is for tables of a PostgreSQL database instead. It has a struct
-for each, with tags for its keys and constraints, and a test. Without TABLE, it has all tables
-that can be used, and the others are named. The connection string is written to no file.
+for each table that you list after NAME, with tags for its keys and constraints, and a test.
+Without a list, it has all tables that can be used, and the others are named. The connection
+string is written to no file.
 
 The application gets the Spacegrid module from where this command came from:
 

@@ -47,6 +47,7 @@ func spaceCall(cs *connState, c Command) {
 		}
 	}
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
+	broken, violates := errors.AsType[*grid.ConstraintError](err)
 	transient, returned := errors.AsType[*dispatch.TransientError](err)
 	switch {
 	case err == nil:
@@ -60,6 +61,8 @@ func spaceCall(cs *connState, c Command) {
 		cs.error("TRYAGAIN " + err.Error())
 	case errors.Is(err, grid.ErrServiceInterrupted): // clients repeat a command after TRYAGAIN by themselves
 		cs.error("INTERRUPTED " + err.Error())
+	case violates:
+		cs.error("CONSTRAINT " + broken.Name + " " + strings.TrimPrefix(err.Error(), "space: invalid: "))
 	case refused:
 		cs.error("REFUSED " + cmp.Or(refusal.Code, "-") + " " + refusal.Message)
 	case errors.As(err, new(*unitcall.UnknownError)):

@@ -269,3 +269,23 @@ func (d *decoder) names() (names []string) {
 	}
 	return names
 }
+
+// CheckConstraint reports a constraint that could never refuse anything, because the space declares its fields and
+// it names another, or compares one with a value of another type. The error is an *Error.
+//
+// Deprecated: It is internal to the grid.
+func (d *Definition) CheckConstraint(c *Constraint) error {
+	for _, name := range c.Fields {
+		if _, known := d.typeAt(quotedStep(name)); !known && d.ListsFields() && !slices.Contains(d.KeyFields, name) {
+			return d.refuseFilter(fmt.Sprintf("field %s is not declared", name))
+		}
+	}
+	if c.Condition == "" {
+		return nil
+	}
+	holds, err := d.ParseCondition(c.Condition)
+	if err != nil {
+		return err
+	}
+	return d.CheckFilter(nil, holds.Append(nil))
+}

@@ -1,6 +1,7 @@
 package space
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 
 const (
 	uncheckedDetail = "has constraints that this operation cannot check"
-	uncheckedHint   = "nothing was written; use a client of version 0.7 or later, and write or delete by key, or in a transaction"
+	uncheckedHint   = "nothing was written; write or delete by key, or in a transaction, which needs a client of version 0.7 or later"
 )
 
 // EntryChecks are the constraints of a space that are about one entry, ready for use.
@@ -27,7 +28,9 @@ type EntryChecks []entryCheck
 
 type entryCheck struct {
 	Constraint
-	broken *predicate.Predicate // of a Check
+	// These are of a Check. typed has the paths whose values have been converted to a declared type.
+	holds, broken *predicate.Predicate
+	typed         []string
 }
 
 // EntryChecks parses the conditions of a valid definition, so keep the result.
@@ -40,8 +43,11 @@ func (d *Definition) EntryChecks() (checks EntryChecks) {
 		}
 		check := entryCheck{Constraint: c}
 		if c.Kind == Check {
-			holds, _ := d.ParseCondition(c.Condition) // Validate has parsed it
-			check.broken, _ = predicate.Not(holds)
+			check.holds, _ = d.ParseCondition(c.Condition) // Validate has parsed it
+			check.broken, _ = predicate.Not(check.holds)
+			check.typed = slices.DeleteFunc(check.holds.Paths(), func(path string) bool {
+				return !slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == path && (f.Type != predicate.Any || f.SQL != "") })
+			})
 		}
 		checks = append(checks, check)
 	}
@@ -72,10 +78,7 @@ func (checks EntryChecks) Violation(spaceName string, key, fields []byte) *Error
 
 func (c *entryCheck) problem(fields []byte) string {
 	if c.Kind == Check {
-		if c.broken.Match(fields) {
-			return "does not meet the condition " + c.Condition
-		}
-		return ""
+		return c.conditionUnmet(fields)
 	}
 	v, present := msgp.Field(fields, c.Fields[0])
 	if c.Kind == NotNull && (!present || msgp.KindOf(v) == msgp.Nil) {
@@ -85,6 +88,44 @@ func (c *entryCheck) problem(fields []byte) string {
 		return fmt.Sprintf("has %d characters in field %s, which holds at most %d", utf8.RuneCount(text), c.Fields[0], c.Length)
 	}
 	return ""
+}
+
+// conditionUnmet is problem for a Check. A condition is neither true nor false for a null, which passes as in SQL, and also for a
+// value of another type, which SQL would refuse.
+func (c *entryCheck) conditionUnmet(fields []byte) string {
+	switch {
+	case c.holds.Match(fields):
+		return ""
+	case c.broken.Match(fields):
+		return "does not meet the condition " + c.Condition
+	}
+	err := c.holds.Check(func(path string) (predicate.Type, bool) {
+		if slices.Contains(c.typed, path) {
+			return predicate.Any, true
+		}
+		return typeOfValue(fields, path), true
+	})
+	if mismatch, ok := errors.AsType[*predicate.Error](err); ok {
+		return "has a value of another type (" + mismatch.Detail + "); declare the field's type to have it converted"
+	}
+	return ""
+}
+
+// typeOfValue returns the type of the value at a path, and Any for none or null.
+func typeOfValue(value []byte, path string) predicate.Type {
+	steps, _ := predicate.SplitPath(path) // it is that of a predicate
+	for _, step := range steps {
+		var found bool
+		if value, found = msgp.Field(value, step); !found || msgp.KindOf(value) == msgp.Nil {
+			return predicate.Any
+		}
+	}
+	for _, t := range []predicate.Type{predicate.Number, predicate.String, predicate.Bool, predicate.Bytes, predicate.Time, predicate.List} {
+		if typeAdmits(t, msgp.KindOf(value)) {
+			return t
+		}
+	}
+	return predicate.Map
 }
 
 // ConstraintNumber returns the highest Number of the constraints, and 1 if there are none.
@@ -103,7 +144,7 @@ func (d *Definition) ConstraintNumber() uint64 {
 // Deprecated: It is internal to the grid.
 func (d *Definition) NeedsTransaction(o *Op) bool {
 	for i := range d.Constraints {
-		if c := &d.Constraints[i]; c.SpansEntries() && !d.Source.ReadOnly && c.concerns(o) {
+		if c := &d.Constraints[i]; c.SpansEntries() && !d.Source.ReadOnly && (c.concerns(o) || d.Source.Number != 0 && o.Code == OpRenew && o.Lease > 0) {
 			return true
 		}
 	}

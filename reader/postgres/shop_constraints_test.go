@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -29,13 +30,18 @@ func (s *shop) refusedBy(constraint, name, key, value string) {
 			_, err := tx.Delete(name, []byte(key))
 			return err
 		}
-		fields, err := msgp.FromJSON(nil, []byte(value))
-		s.must(err)
-		return tx.Write(name, grid.Entry{Key: []byte(key), Value: fields, Kind: grid.Fields})
+		return tx.Write(name, grid.Entry{Key: []byte(key), Value: s.fields(value), Kind: grid.Fields})
 	})
 	if violation, ok := errors.AsType[*space.ConstraintError](err); ok && violation.Name != constraint || !ok && (err != nil || constraint != "") {
 		s.Errorf("%s %s %s: got %v, want the constraint %q", name, key, value, err, constraint)
 	}
+}
+
+func (s *shop) fields(json string) []byte {
+	s.Helper()
+	fields, err := msgp.FromJSON(nil, []byte(json))
+	s.must(err)
+	return fields
 }
 
 // checkers returns the reader's list of constraints, one a line.
@@ -88,6 +94,11 @@ func TestConstraintsFollowTheReader(t *testing.T) {
 	s.refusedBy("sales_buyer_fkey", "sales", "2:1", `{"id":2,"no":1,"buyer":3}`)
 	s.refusedBy("sales_qty_check", "sales", "2:1", `{"id":2,"no":1,"qty":0}`)
 	s.refusedBy("", "buyers", "3", `{"email":"cy"}`)
+	// The end of a lease would free a value that the row still has.
+	leased := grid.Entry{Key: []byte("3"), Value: s.fields(`{"email":"cy"}`), Kind: grid.Fields, Lease: time.Hour}
+	s.mentions(fmt.Sprint(s.g.Transact(s.bounded(), func(tx *grid.Tx) error { return tx.Write("buyers", leased) })), "cannot have a lease")
+	_, err = s.g.Renew(s.bounded(), "buyers", leased.Key, time.Hour)
+	s.mentions(fmt.Sprint(err), "cannot have a lease")
 	before := s.definition("sales")
 	if !slices.Equal(before.KeyFields, []string{"id", "no"}) || !slices.ContainsFunc(before.Indexes, func(x space.Index) bool { return x.Name == "buyer" }) {
 		t.Errorf("the key fields are %q, and the indexes %v", before.KeyFields, before.Indexes)

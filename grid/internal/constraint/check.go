@@ -120,6 +120,9 @@ func (c *checker) checkAll(kind space.ConstraintKind, change *Change) error {
 }
 
 func (c *checker) check(rule *space.Constraint, change *Change) error {
+	if change.Leased && change.Def.Source.Number != 0 && rule.SpansEntries() {
+		return violation(change.Def.Name, rule).Because("entry %.128q cannot have a lease, because its row would stay in the table when that ends", change.Key)
+	}
 	switch rule.Kind {
 	case space.Unique:
 		return c.checkUnique(rule, change)

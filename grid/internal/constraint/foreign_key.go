@@ -2,6 +2,7 @@ package constraint
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -16,6 +17,9 @@ func (c *checker) checkParent(rule *space.Constraint, change *Change) error {
 		return nil
 	}
 	parent, err := c.tx.Definition(rule.Parent)
+	if errors.Is(err, space.ErrNoSpace) {
+		return violation(change.Def.Name, rule).Because("entry %.128q refers to space %q, which does not exist", change.Key, rule.Parent)
+	}
 	if err != nil {
 		return fmt.Errorf("grid: check %s: %w", violation(change.Def.Name, rule).Error(), err)
 	}

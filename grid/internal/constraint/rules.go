@@ -124,19 +124,21 @@ func pathOf(name string) string {
 // having returns the condition that the named fields have the given values, and that an entry falls under the unique
 // constraint u, unless that is nil.
 func having(def *space.Definition, u *space.Constraint, names []string, values [][]byte) ([]byte, error) {
-	tests := make([]*predicate.Predicate, len(names))
+	tests := make([]*predicate.Predicate, 0, len(names)+1)
 	for i, name := range names {
+		var test *predicate.Predicate
 		value, err := msgp.Decode(values[i])
 		switch {
 		case err != nil:
 		case value == nil:
-			tests[i], err = predicate.IsNull(pathOf(name))
+			test, err = predicate.IsNull(pathOf(name))
 		default:
-			tests[i], err = predicate.Eq(pathOf(name), value)
+			test, err = predicate.Eq(pathOf(name), value)
 		}
 		if err != nil {
 			return nil, err
 		}
+		tests = append(tests, test)
 	}
 	if u != nil && u.Condition != "" {
 		tests = append(tests, conditionsOf(def).partial[u.Name])

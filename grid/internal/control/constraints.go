@@ -1,12 +1,14 @@
 package control
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 )
 
 const kindVerifyConstraint commandKind = 150
@@ -114,7 +116,7 @@ func (s *State) allowsConstraints(command Command) (reply Reply) {
 	case ok && command.kind() == kindDropSpace:
 		for _, c := range def.Constraints {
 			if child, _ := s.Space(c.Parent); c.Kind == space.Referenced && child.ID != def.ID {
-				reply = refuse(CodeSpaceConflict, "foreign key %q of space %q refers to space %q: drop that constraint first", c.Name, c.Parent, def.Name)
+				reply = refuse(CodeInvalid, "foreign key %q of space %q refers to space %q: drop that constraint first", c.Name, c.Parent, def.Name)
 			}
 		}
 	}
@@ -205,7 +207,11 @@ func (d *draft) linkSpace(i int, before *State, references []space.Constraint) (
 	def.Constraints = slices.Concat(declaredConstraints(def.Constraints), references)
 	for j := range def.Constraints {
 		c := &def.Constraints[j]
-		if kept := keptConstraint(old, &def, c); kept != nil {
+		kept := keptConstraint(old, &def, c)
+		if problem := fieldsProblem(old, &def, c, kept != nil); problem != "" && before.Formed() {
+			return problem
+		}
+		if kept != nil {
 			*c = *kept
 			continue
 		}
@@ -234,6 +240,32 @@ func keptConstraint(old, def *space.Definition, c *space.Constraint) *space.Cons
 		}
 	}
 	return nil
+}
+
+// fieldsProblem says why a constraint does not go with the declared fields of a space, or returns "". A reader sets both from its table.
+func fieldsProblem(old, def *space.Definition, c *space.Constraint, kept bool) string {
+	switch {
+	case def.Source.Number != 0 || c.Kind == space.Referenced:
+	case !kept:
+		if refused, ok := errors.AsType[*space.Error](def.CheckConstraint(c)); ok {
+			return fmt.Sprintf("constraint %q: %s (%s)", c.Name, refused.Detail, refused.Hint)
+		}
+	case c.Kind == space.Unique:
+		// Decimals are equal by value, so the reservations of the stored entries would no longer count.
+		for _, name := range c.Fields {
+			if isDecimal(old, name) != isDecimal(def, name) {
+				return fmt.Sprintf("unique constraint %q of space %q would compare field %s differently: drop it, change the type, and add it again", c.Name, def.Name, name)
+			}
+		}
+	}
+	return ""
+}
+
+func isDecimal(def *space.Definition, name string) bool {
+	return slices.ContainsFunc(def.Fields, func(f space.Field) bool {
+		steps, _ := predicate.SplitPath(f.Path) // an invalid one names no field
+		return f.Type == predicate.Decimal && slices.Equal(steps, []string{name})
+	})
 }
 
 // holdsAlready reports whether a new constraint needs no check of the entries. The database has checked the rows of a

@@ -111,6 +111,7 @@ func (a *app) load(ctx context.Context, from origin, o LoadOptions) error {
 		return err
 	}
 	if o.As != "" {
+		l.detachForeignKeys(&l.spaces[0].stored, o.As)
 		l.spaces[0].Name, l.spaces[0].stored.Name = o.As, o.As
 	}
 	var err error

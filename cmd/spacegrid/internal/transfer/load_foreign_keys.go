@@ -19,6 +19,24 @@ func (s *loadedSpace) postponeForeignKeys(def *space.Definition) {
 	def.Constraints = slices.DeleteFunc(def.Constraints, isForeignKey)
 }
 
+// detachForeignKeys prepares a definition for a copy under another name. A foreign key to another space is left out, because
+// a delete there would change the copy, or be refused for it. One to the space itself refers to the copy.
+func (l *loader) detachForeignKeys(def *space.Definition, name string) {
+	var kept []space.Constraint
+	for _, c := range def.Constraints {
+		switch {
+		case !isForeignKey(c) || name == def.Name:
+		case c.Parent == def.Name:
+			c.Parent = name
+		default:
+			l.a.Notef("space %s: the foreign key %s to space %s is left out of the copy", name, c.Name, c.Parent)
+			continue
+		}
+		kept = append(kept, c)
+	}
+	def.Constraints = kept
+}
+
 func (l *loader) addForeignKeys(ctx context.Context) error {
 	for _, s := range l.spaces {
 		if len(s.foreignKeys) == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -197,6 +199,41 @@ func TestWhatCountsAsEqual(t *testing.T) {
 			}
 			if err := errors.Join(write("a", x.a), write("b", x.b)); errors.Is(err, grid.ErrDuplicate) != x.duplicate || !x.duplicate && err != nil {
 				t.Errorf("%v and %v: %v", x.a, x.b, err)
+			}
+		}
+	}, small)
+}
+
+// No constraint lets a write pass only because of the type of a field, or the spelling of its name.
+func TestTypesDoNotEvadeConstraints(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		g, ctx := c.Member(0), t.Context()
+		create := func(name string, rule space.Constraint, fields ...space.Field) error {
+			return errOf(g.CreateSpace(ctx, space.Definition{Name: name, Shape: space.ShapeFields, Fields: fields, Constraints: []space.Constraint{rule}}))
+		}
+		write := func(name string, fields map[string]any) error {
+			return g.Transact(ctx, func(tx *grid.Tx) error {
+				return tx.Write(name, grid.Entry{Key: []byte("k"), Kind: grid.Fields, Value: must(grid.Marshal(fields))})
+			})
+		}
+		both := space.Constraint{Name: "both", Kind: space.Check, Condition: "qty > 0 and price > 0"}
+		accepted(t, "an undeclared field", create("loose", both))
+		refused(t, "text beside a null", write("loose", map[string]any{"qty": "-1"}), grid.ErrCheck, "both")
+		accepted(t, "a number beside a null", write("loose", map[string]any{"qty": 1, "price": nil}))
+		accepted(t, "a missing parent space", create("orphans", hasCustomer))
+		refused(t, "a child of no space", write("orphans", map[string]any{"customer": 1}), grid.ErrForeignKey, "customer_fkey")
+
+		number, at := space.Field{Path: "email", Type: predicate.Int}, space.Field{Path: "at", Type: predicate.Time}
+		accepted(t, "a declared field", create("numbers", uniqueEmail, number))
+		toDecimal := grid.Alteration{AddFields: []space.Field{{Path: "email", Type: predicate.Decimal}}}
+		for want, err := range map[string]error{
+			"no field qty":                create("a", positiveQty, at),
+			"field email is not declared": create("b", uniqueEmail, at),
+			"time and string":             create("c", space.Constraint{Name: "late", Kind: space.Check, Condition: "at > '2027-01-01'"}, at),
+			"drop it, change the type":    errOf(g.AlterSpace(ctx, "numbers", toDecimal)),
+		} {
+			if !errors.Is(err, grid.ErrInvalid) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
 			}
 		}
 	}, small)
