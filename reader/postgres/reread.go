@@ -46,9 +46,7 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 		return nil, err
 	}
 	err = db.withTable(ctx, index, func(t *table) error {
-		whole, settings := *t, *t.tableConfig
-		whole.tableConfig, settings.Where = &settings, ""
-		rows, err := db.readRows(ctx, &whole, keys)
+		rows, err := db.readRows(ctx, t.withWhere(""), keys)
 		found.Rows = make(map[string]source.Row, len(rows))
 		for _, row := range rows {
 			found.Rows[string(row.Key)] = row
@@ -73,9 +71,7 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 
 // readOutside returns those of some keys that have a row which where leaves out.
 func (db *database) readOutside(ctx context.Context, t *table, keys [][]byte) (map[string]bool, error) {
-	rest, settings := *t, *t.tableConfig
-	rest.tableConfig, settings.Where = &settings, "("+t.Where+"\n) IS NOT TRUE"
-	rows, err := db.readRows(ctx, &rest, keys)
+	rows, err := db.readRows(ctx, t.withWhere("("+t.Where+"\n) IS NOT TRUE"), keys)
 	outside := make(map[string]bool, len(rows))
 	for _, row := range rows {
 		outside[string(row.Key)] = true

@@ -207,7 +207,7 @@ func TestTypesOfAnOwnedTable(t *testing.T) {
 	s.mentions(body, lowerUUID, `"2026-03-05"`, `"24:00:00"`, "2027-01-01T00:00:00Z", "1999-01-01T00:00:00.2Z", `"R"`)
 	s.mentions(fmt.Sprint(s.redis.Do(s.bounded(), "SPACE.CHANGE", "visits", "KEY", upperUUID, "SET", "clock", "9:00").Result()), `"09:00:00"`)
 	for value, reason := range map[string]string{
-		`{"size":"payed"}`: "enum(low|high)", `{"sizes":["x"]}`: "none of the labels", `{"day":"2026-02-30"}`: "date", `{"clock":"25:00"}`: "timeofday(0)",
+		`{"size":"huge"}`: "enum(low|high)", `{"sizes":["x"]}`: "none of the labels", `{"day":"2026-02-30"}`: "date", `{"clock":"25:00"}`: "timeofday(0)",
 		`{"day":{"$time":"2026-03-05T10:00:00Z"}}`: "midnight",
 	} {
 		_, body = s.http("PUT", "visits/entries/"+lowerUUID, value)
@@ -240,12 +240,13 @@ func TestTypesOfAnOwnedTable(t *testing.T) {
 		return n == 1
 	})
 	other := "B" + upperUUID[1:]
+	stored := strings.ToLower(other)
 	s.must(s.g.Transact(s.bounded(), func(tx *grid.Tx) error {
 		if err := visits.In(tx).Write(visit{ID: other, Size: "medium"}); err != nil {
 			return err
 		}
 		first, err := visits.In(tx).QueryWith(nil, grid.QueryOptions{OrderBy: "size", Limit: 1})
-		if err == nil && first[0].ID != strings.ToLower(other) {
+		if err == nil && first[0].ID != stored {
 			t.Errorf("the first is %+v", first)
 		}
 		return err

@@ -48,6 +48,13 @@ type table struct {
 	warnings []string       // about columns that are left out
 }
 
+// withWhere returns the description with another condition on the rows.
+func (t *table) withWhere(where string) *table {
+	settings := *t.tableConfig
+	settings.Where = where
+	return &table{tableConfig: &settings, codec: t.codec, stamp: t.stamp, numbers: t.numbers, dropped: t.dropped, warnings: t.warnings}
+}
+
 // describeTable reads a table from the catalog, and lists what does not match its settings. The
 // result is not nil if rows can be converted, even with an error.
 func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*table, error) {

@@ -118,8 +118,6 @@ func (c *Codec[T]) KeyArgument(def *space.Definition, key any) any {
 	switch k := key.(type) {
 	case string, []byte:
 		return key
-	case T:
-		return c.keyOfStruct(def, &k)
 	case *T:
 		if k != nil {
 			return c.keyOfStruct(def, k)
@@ -128,6 +126,8 @@ func (c *Codec[T]) KeyArgument(def *space.Definition, key any) any {
 		return c.keyOfValues(def, k)
 	case RoutedKey:
 		return RoutedKey{Routing: k.Routing, Key: c.routedPart(def, k.Key)}
+	case T:
+		return c.keyOfStruct(def, &k)
 	}
 	if c.Layout != nil && c.composite() {
 		return c.keyOfValues(def, Keys{key})

@@ -37,7 +37,7 @@ func (x *layoutField) was(former string) error {
 func (l *Layout) validateRenames() error {
 	for i := range l.Stored {
 		f := &l.Stored[i]
-		problem := ""
+		var problem string
 		switch stored, _ := l.Plan.Stored(); {
 		case f.Was == "":
 			continue

@@ -110,7 +110,7 @@ func connected(ctx context.Context, dsn string, use func(*pgx.Conn) error) error
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
+	defer func() { _ = conn.Close(ctx) }() // it has only read
 	if err := use(conn); err != nil {
 		return fmt.Errorf("read the catalog: %w", err)
 	}

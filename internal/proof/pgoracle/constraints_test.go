@@ -122,6 +122,7 @@ func (r *trialRun) create() {
 		r.sql("COMMIT")
 	}
 	for _, name := range c.Names {
+		//nolint:unqueryvet // the copy has the columns of the drawn table
 		r.sql(fmt.Sprintf("INSERT INTO %s.%s SELECT x.* FROM %[2]s t, jsonb_populate_record(NULL::%[1]s.%[2]s, to_jsonb(t)) x", c.Name(), c.Space(name)))
 	}
 	for _, rule := range c.Rules {
@@ -256,8 +257,9 @@ func (r *trialRun) violates(t Transaction, named *space.ConstraintError) bool {
 		if refusal == nil && r.c.Rules[at].Deferrable {
 			var exists bool // a foreign key goes with the constraint that it refers to, and then nothing can be told
 			r.must(r.conn.QueryRow(r.Context(), "SELECT count(*) > 0 FROM pg_constraint WHERE conname = $1 AND connamespace = current_schema()::regnamespace", named.Name).Scan(&exists))
-			defer r.sql("ROLLBACK")
-			return !exists || r.refusal("SET CONSTRAINTS "+named.Name+" IMMEDIATE") != nil
+			violated := !exists || r.refusal("SET CONSTRAINTS "+named.Name+" IMMEDIATE") != nil
+			r.sql("ROLLBACK")
+			return violated
 		}
 		if r.sql("ROLLBACK"); refusal == nil {
 			return false
