@@ -164,11 +164,13 @@ func TestAnOrderedQueryChecksWhatItsBatchHasTaken(t *testing.T) {
 		must(marks.Write(t.Context(), rankedSeat{ID: 0}))
 		must(marks.Write(t.Context(), rankedSeat{ID: 1}))
 		must(marks.Claim(t.Context(), 1, grid.ClaimOptions{}))
-		// Every call reads mark 0, at which the counters make a queue. A write of the claimed mark 1 fails at the commit.
+		// Every call has the key of mark 0, and so joins the queue that the counters make there.
+		// A write of the claimed mark 1 fails at the commit.
 		c.Deploy(func() *processingunit.Unit {
 			u := processingunit.New("hall")
 			takeBest.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) ([]int, error) {
 				if _, err := marks.In(tx).Read(0); err != nil || r.Customer == "counts" {
+					time.Sleep(time.Millisecond) // the other calls gather meanwhile
 					_, failure := marks.In(tx).Change(0, grid.Add("rank", 1))
 					return nil, errors.Join(err, failure)
 				}
@@ -185,10 +187,7 @@ func TestAnOrderedQueryChecksWhatItsBatchHasTaken(t *testing.T) {
 			return u
 		})
 		call := func(customer string) ([]int, error) {
-			return takeBest.Call(t.Context(), g, ticketRequest{Show: "door", Customer: customer})
-		}
-		for member := range 3 {
-			c.Slow(member, time.Millisecond)
+			return takeBest.Call(t.Context(), g, ticketRequest{Show: "0", Customer: customer})
 		}
 		for round := 1; round <= rounds; round++ {
 			var wg sync.WaitGroup
