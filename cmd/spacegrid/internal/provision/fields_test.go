@@ -12,11 +12,11 @@ import (
 // An update that would lose a field is refused before any process is replaced. With the rename declared, the update, a
 // rollback and the removal of the declaration run under load, and no call fails or reads zero.
 func TestUpdateKeepsFields(t *testing.T) {
-	r := newRig(t, 1)
-	const keys = "instances: {min: 2}"
+	r := newRig(t, 3) // the restart of a single member would break the calls in flight
+	const keys = "instances: {min: 4}"
 	r.declare("--holds, first", keys)
 	r.run("")
-	r.awaitCount(2)
+	r.awaitCount(4)
 	r.expect(`write holds a {"seats":2}`, 0, "")
 	before, stop := r.pids(), r.load(4, 0)
 
