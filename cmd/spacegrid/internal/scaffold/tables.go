@@ -1,14 +1,12 @@
 package scaffold
 
 import (
-	"bytes"
 	"embed"
 	"errors"
 	"fmt"
 	"go/format"
 	"slices"
 	"strings"
-	"text/template"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
@@ -98,27 +96,17 @@ func (app *Tables) Files(name string) (map[string][]byte, error) {
 	if len(app.tables) == 0 {
 		return nil, errors.New("the database has no table that an application can use")
 	}
-	all, err := template.New("").Funcs(template.FuncMap{"comment": oneLine}).ParseFS(templates, "templates/*")
+	all, err := templates.ReadDir("templates")
 	if err != nil {
 		return nil, err
 	}
-	data := struct {
-		Name, Owner   string
-		Tables        []*table
-		Sample        *table
-		Time, Decimal bool
-	}{name, ownerNames[app.owner], app.tables, app.sample(), app.uses("time.Time"), app.uses("decimal.Decimal")}
-	files := map[string][]byte{}
-	for _, t := range all.Templates() {
-		file, ok := strings.CutSuffix(t.Name(), ".tmpl")
-		if !ok {
-			continue
-		}
-		var b bytes.Buffer
-		err := t.Execute(&b, data)
-		files[file] = b.Bytes()
+	files, placeholders := map[string][]byte{}, app.placeholders(name)
+	for _, t := range all {
+		file := strings.TrimSuffix(t.Name(), ".tmpl")
+		text, err := templates.ReadFile("templates/" + t.Name())
+		files[file] = []byte(placeholders.Replace(string(text)))
 		if err == nil && strings.HasSuffix(file, ".go") {
-			files[file], err = format.Source(b.Bytes())
+			files[file], err = format.Source(files[file])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("write %s: %w", file, err)
