@@ -206,7 +206,7 @@ func TestAStandbySite(t *testing.T) {
 
 // With workers.rules, the workers' user has exactly those. Without them it owns only those system spaces that units use.
 func TestRulesOfWorkers(t *testing.T) {
-	const system = "own:spacegrid.locks own:spacegrid.rates own:spacegrid.tasks own:spacegrid.changes-dead "
+	const system = "own:spacegrid.locks own:spacegrid.rates own:spacegrid.tasks own:spacegrid.changes-dead own:spacegrid.rooms own:spacegrid.tickets.* "
 	for values, want := range map[string]string{
 		"workers.rules={run:shop,write:spacegrid.locks:shop/*}": "run:shop write:spacegrid.locks:shop/*",
 		"workers.rules=null":      system + "own:* call:shop run:shop",

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
@@ -104,7 +106,10 @@ func (m Method[Request, Response]) call(ctx context.Context, request *Request, s
 	if err != nil {
 		return response, err
 	}
-	return gocodec.Exchange[Response](request, func(body []byte) ([]byte, error) { return send(key, body) })
+	began := time.Now()
+	response, err = gocodec.Exchange[Response](request, func(body []byte) ([]byte, error) { return send(key, body) })
+	room.ObserveCall(ctx, m.Name, began, err)
+	return response, err
 }
 
 // keyOf returns the key that a request is routed by.

@@ -15,7 +15,7 @@ var helpGroups = []helpGroup{
 	{"Start", "new dev demo"},
 	{"Read and write entries", "write read change delete take query aggregate explain watch import export"},
 	{"Define spaces", "spaces space apply collisions"},
-	{"Run applications", "call unit jobs"},
+	{"Run applications", "call unit jobs room"},
 	{"Use queues, locks and channels", "claim ack nack extend lock leader allow publish subscribe"},
 	{"Connect databases and brokers", "reader sink pump writer"},
 	{"Run a cluster", "serve config members member scale upgrade"},

@@ -84,7 +84,7 @@ Try it:
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
 	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())
-	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand())
+	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand(), a.roomCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.siteCommand(), a.recoverCommand())
 	root.AddCommand(a.newCommand(), a.deleteCommand())

@@ -76,5 +76,7 @@ var routeRights = map[string]access.Right{
 	"GET /v1/units/{unit}/load":       access.Monitor,
 	"POST /v1/units/{unit}/{handler}": access.Call,
 
+	"GET /v1/rooms": access.Monitor, "PATCH /v1/rooms/{unit}/{room}": access.Operate,
+
 	"POST /v1/channels/{channel}": access.Publish,
 }

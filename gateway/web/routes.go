@@ -121,6 +121,8 @@ func routes() []route {
 
 		{"GET", "/v1/units", "inspect", (*Server).listUnits, false},
 		{"GET", "/v1/units/{unit}/load", "inspect", (*Server).unitLoad, false},
+		{"GET", "/v1/rooms", "inspect", (*Server).listRooms, false},
+		{"PATCH", "/v1/rooms/{unit}/{room}", "room", (*Server).setRoom, false},
 		{"POST", "/v1/units/{unit}/{handler}", "invoke", (*Server).invoke, false},
 		{"POST", "/v1/channels/{channel}", "publish", (*Server).publish, false},
 		{"GET", "/v1/changes", "changes", (*Server).changes, true},

@@ -51,8 +51,8 @@ func TestASealedSiteRefusesEveryRoute(t *testing.T) {
 		accesstest.Must(t, json.Unmarshal(d.send(token, http.MethodPost, "http://localhost/v1/locks/name", "{}").Body.Bytes(), &lock))
 		sitetest.Replace(t, g)
 		for _, rt := range routes() {
-			// Schedules only write, and need a deployed unit. For the WebSocket, see TestASealedSiteRefusesWatches.
-			if slices.Contains(servedWhileSealed, rt.op) || strings.HasPrefix(rt.path, "/v1/schedules/") || rt.op == "subscribe" {
+			// Schedules and rooms need a deployed unit. For the WebSocket, see TestASealedSiteRefusesWatches.
+			if slices.Contains(servedWhileSealed, rt.op) || strings.HasPrefix(rt.path, "/v1/schedules/") || strings.HasPrefix(rt.path, "/v1/rooms") || rt.op == "subscribe" {
 				continue
 			}
 			for _, def := range spaces {

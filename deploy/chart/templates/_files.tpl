@@ -33,7 +33,7 @@ the number of members must not restart them.
 {{- define "spacegrid.apply" -}}
 {{- $rules := dict "admin" (list "admin") "operator" (list "operate") "monitor" (list "monitor") }}
 {{- with .Values.workers.units }}
-  {{- $worker := list "own:spacegrid.locks" "own:spacegrid.rates" "own:spacegrid.tasks" "own:spacegrid.changes-dead" }}
+  {{- $worker := list "own:spacegrid.locks" "own:spacegrid.rates" "own:spacegrid.tasks" "own:spacegrid.changes-dead" "own:spacegrid.rooms" "own:spacegrid.tickets.*" }}
   {{- range $.Values.workers.spaces }}{{ $worker = append $worker (print "own:" .) }}{{ end }}
   {{- range . }}{{ $worker = concat $worker (list (print "call:" .) (print "run:" .)) }}{{ end }}
   {{- with $.Values.workers.rules }}

@@ -17,9 +17,9 @@ const ICONS = {
 export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 
 const TONES = {
-  good: ['ready', 'ok', 'written', 'live', 'following', 'loaded'],
+  good: ['ready', 'ok', 'written', 'live', 'following', 'loaded', 'open'],
   bad: ['no answer', 'no leader', 'differs', 'away', 'held back', 'taken out', 'error', 'removed', 'dropped'],
-  plain: ['info', 'updated', 'parked', 'connecting', 'waiting', 'running'],
+  plain: ['info', 'updated', 'parked', 'connecting', 'waiting', 'running', 'before-start'],
 };
 
 /** A state in a word. Its colour only repeats what the word says. */

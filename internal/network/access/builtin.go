@@ -28,11 +28,12 @@ func RateDefinition() space.Definition {
 }
 
 // CreatedOnUse reports whether def is exactly one of these definitions, or the one with which a unit
-// creates TaskSpace or DeadChangeSpace. Any user with a right on such a space may create it.
+// creates TaskSpace, DeadChangeSpace or RoomSpace. Any user with a right on such a space may create it.
 func CreatedOnUse(def *space.Definition) bool {
 	encoded := space.AppendDefinition(nil, def)
 	return slices.ContainsFunc([]space.Definition{
 		LockDefinition(), RateDefinition(),
 		{Name: TaskSpace, Shape: space.ShapeFields, Key: "key"}, {Name: DeadChangeSpace, Shape: space.ShapeFields, Key: "key"},
+		{Name: RoomSpace, Shape: space.ShapeFields, Key: "key"},
 	}, func(known space.Definition) bool { return bytes.Equal(encoded, space.AppendDefinition(nil, &known)) })
 }

@@ -48,6 +48,8 @@ const (
 	unitSpace = systemSpaces + "units"
 	// TaskSpace has the state of schedules and watches. Operate includes writing it.
 	TaskSpace = systemSpaces + "tasks"
+	// RoomSpace has the settings and the progress of waiting rooms. Monitor includes reading it, and Operate writing it.
+	RoomSpace = systemSpaces + "rooms"
 	// FunctionSpace has the libraries of the Redis port's functions. Operate includes writing it.
 	FunctionSpace = systemSpaces + "functions"
 	// ScriptSpace has the scripts that clients of the Redis port have loaded.
@@ -229,9 +231,9 @@ func (r *Rule) impliedLevel(space string) Right {
 	switch {
 	case r.Right == Operate && space == unitSpace:
 		return Own
-	case r.Right == Operate && (space == TaskSpace || space == FunctionSpace):
+	case r.Right == Operate && (space == TaskSpace || space == FunctionSpace || space == RoomSpace):
 		return Write
-	case r.Right == Monitor && space == unitSpace:
+	case r.Right == Monitor && (space == unitSpace || space == RoomSpace):
 		return Read
 	}
 	return 0

@@ -9,6 +9,7 @@ import { Empty, Failure, Heading, Same, State, Table, Tabs } from '../parts.js';
 import { Plot } from '../plot.js';
 import { Handlers } from './call.js';
 import { Queues, Schedules } from './jobs.js';
+import { Rooms } from './rooms.js';
 
 const WINDOW = 15 * 60_000;
 
@@ -79,6 +80,7 @@ function Unit({ view, name, theme, query, reload }) {
     <${Alarms} view=${view} alarms=${view.alarms.filter((a) => places.includes(a.where))} />
     ${update && html`<p class="notice plain">Update from ${update.from} to ${update.to ?? 'a new version'}, ${update.state}: ${update.detail}.</p>`}
     ${load?.method_advice && html`<p class="notice plain">Methods: ${load.method_advice}.</p>`}
+    <${Rooms} unit=${name} />
     <${Queues} queues=${queues} query=${query} onChange=${reload} />
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>

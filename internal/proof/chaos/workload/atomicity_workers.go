@@ -60,7 +60,7 @@ func (a *Atomicity) hostWorker(g *grid.Grid) error {
 		return err
 	}
 	_, err := engine.Host(g).Dispatcher().Host(dispatch.Spec{
-		Unit: Unit, Runs: workerRuns, Methods: methods, Routes: httproute.NewTable(nil), Logger: slog.New(slog.DiscardHandler),
+		Unit: Unit, Runs: workerRuns, Methods: methods, Routes: httproute.NewTable(nil, nil), Logger: slog.New(slog.DiscardHandler),
 		Views:  func() (time.Duration, error) { return 0, nil },
 		Totals: func() dispatch.Totals { return dispatch.Totals{} },
 	}, nil)

@@ -32,13 +32,20 @@ const (
 // Table is the routes of one unit. It implements dispatch.Routes.
 type Table struct {
 	handlers map[string]http.Handler
+	gates    map[string]Gate
 	hosted   *dispatch.Hosted
 	entry    http.ServeMux // dispatches the requests of this process's clients
 	local    http.ServeMux // runs forwarded requests
 }
 
-// NewTable returns the table of some handlers, by pattern of http.ServeMux.
-func NewTable(handlers map[string]http.Handler) *Table { return &Table{handlers: handlers} }
+// Gate decides whether a request is dispatched, in the process to which the client is connected. If not, it has answered
+// the request, which then takes no run and is never forwarded.
+type Gate func(http.ResponseWriter, *http.Request) (admitted bool)
+
+// NewTable returns the table of some handlers and the gates that some of them have, by pattern of http.ServeMux.
+func NewTable(handlers map[string]http.Handler, gates map[string]Gate) *Table {
+	return &Table{handlers: handlers, gates: gates}
+}
 
 // Bind implements dispatch.Routes.
 func (t *Table) Bind(h *dispatch.Hosted) (patterns []string) {
@@ -87,16 +94,19 @@ type exchange struct {
 
 // route returns the handler that dispatches the requests for a pattern.
 func (t *Table) route(pattern string) http.Handler {
-	handler := t.handlers[pattern]
+	handler, gate := t.handlers[pattern], t.gates[pattern]
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, span := porttrace.Start(r, pattern, true)
 		defer span.End()
 		w = span.Observe(w)
-		x, stream := &exchange{w: w, r: r, handler: handler}, asksForStream(r)
+		x, stream := &exchange{w: w, r: r, handler: handler}, AsksForStream(r)
 		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || stream || !hasSmallBody(r), Exchange: x}
 		if x.deadlines = newDeadlineWriter(w, r); x.deadlines != nil {
 			x.w = x.deadlines
 			defer x.deadlines.end()
+		}
+		if gate != nil && !gate(x.w, r) {
+			return
 		}
 		if len(c.ID) > dispatch.MaxIDBytes {
 			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
@@ -283,7 +293,7 @@ func parseHeader(p *wire.Parser, into http.Header) {
 		for m := p.Uvarint(); m > 0 && p.Err() == nil; m-- {
 			values = append(values, p.String(maxText))
 		}
-		into[name] = values
+		into[name] = append(into[name], values...) // a gate may have set a cookie
 	}
 }
 

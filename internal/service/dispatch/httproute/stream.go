@@ -14,11 +14,11 @@ import (
 // streamAfter is how long a request for a stream stays a call if its handler neither flushes nor hijacks.
 const streamAfter = time.Second
 
-// asksForStream reports whether a request is for an event stream, a tunnel or another protocol. It stays in
+// AsksForStream reports whether a request is for an event stream, a tunnel or another protocol. It stays in
 // this process, because it would end with its worker.
 //
 // Some clients offer HTTP/2 or TLS with every request. A server may ignore that, so it is no such request.
-func asksForStream(r *http.Request) bool {
+func AsksForStream(r *http.Request) bool {
 	for _, line := range r.Header.Values("Upgrade") {
 		for offer := range strings.SplitSeq(strings.ToLower(line), ",") {
 			if name, _, _ := strings.Cut(strings.TrimSpace(offer), "/"); name != "h2c" && name != "tls" && name != "" {

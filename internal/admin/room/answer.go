@@ -1,0 +1,182 @@
+package room
+
+import (
+	"encoding/json"
+	"fmt"
+	"html"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// cookieAge outlasts any queue. A cookie without an age would be lost with the browser's window.
+const cookieAge = 7 * 24 * time.Hour
+
+func cookieName(unit, name string) string {
+	return "spacegrid." + url.QueryEscape(unit) + "." + url.QueryEscape(name)
+}
+
+// cookieOf returns the name of a login's cookie. Each has its own, so that a visitor who logs out and in again keeps the place.
+func (r *Room) cookieOf(user uint64) string {
+	if user == 0 {
+		return r.cookie
+	}
+	return r.cookie + "." + strconv.FormatUint(user, 36)
+}
+
+// cookies returns the tickets of the visitor's login, and from before the login.
+func (v *visit) cookies() (texts []string) {
+	if c, err := v.r.Cookie(v.room.cookieOf(v.user)); err == nil {
+		texts = append(texts, c.Value)
+	}
+	if c, err := v.r.Cookie(v.room.cookie); err == nil && v.user != 0 {
+		texts = append(texts, c.Value)
+	}
+	return texts
+}
+
+// give sends a ticket to the visitor.
+func (v *visit) give(t *ticket, text string) {
+	v.w.Header().Set(Header, text)
+	if v.r.Header.Get("Sec-Fetch-Site") == "cross-site" && v.r.Method != http.MethodGet {
+		return // the browser has withheld its cookie, which this one would replace
+	}
+	http.SetCookie(v.w, &http.Cookie{
+		Name: v.room.cookieOf(t.user), Value: text, Path: "/", MaxAge: int(cookieAge.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Secure: v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https",
+	})
+}
+
+// answerJSON is the body of a response that does not admit. Its first fields are those of a typed route's errors.
+type answerJSON struct {
+	Refusal     string `json:"refusal,omitempty"`
+	Error       string `json:"error"`
+	State       string `json:"state,omitempty"`
+	Position    int64  `json:"position,omitempty"`
+	WaitSeconds int64  `json:"wait_seconds,omitempty"`
+	Replaced    string `json:"replaced,omitempty"`
+	Ticket      string `json:"ticket,omitempty"`
+}
+
+// answer tells a visitor the place.
+func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
+	status, refusal := http.StatusTooManyRequests, "waiting"
+	if p.State == string(Closed) {
+		status, refusal = http.StatusGone, "closed"
+	}
+	title, text := describe(p)
+	switch asPage := v.begin(status, retry); {
+	case !asPage:
+		_ = json.NewEncoder(v.w).Encode(answerJSON{ // the client has left if it fails
+			Refusal: refusal, Error: title + " " + text, State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
+			Replaced: p.Replaced, Ticket: ticket,
+		})
+	case v.room.config.Page != nil:
+		v.room.config.Page(v.w, v.r, *p)
+	default:
+		v.writePage(title, text, p.Position > 0 || p.State == string(BeforeStart))
+	}
+}
+
+// refuse answers a request that gets no place. retry is 0 if repeating it would not help.
+func (v *visit) refuse(status int, refusal, text string, retry time.Duration) {
+	if v.begin(status, retry) {
+		v.writePage(http.StatusText(status), text, retry > 0)
+		return
+	}
+	_ = json.NewEncoder(v.w).Encode(answerJSON{Refusal: refusal, Error: text}) // the client has left if it fails
+}
+
+// begin sends the header of a response, and reports whether a page must follow, or else JSON.
+func (v *visit) begin(status int, retry time.Duration) (asPage bool) {
+	h, seconds := v.w.Header(), strconv.FormatInt(int64((retry+time.Second-1)/time.Second), 10)
+	h.Set("Cache-Control", "no-store")
+	if retry > 0 {
+		h.Set("Retry-After", seconds)
+	}
+	h.Set("Content-Type", "application/json")
+	if asPage = strings.Contains(v.r.Header.Get("Accept"), "text/html"); asPage {
+		h.Set("Content-Type", "text/html; charset=utf-8")
+		if retry > 0 {
+			h.Set("Refresh", seconds+refreshTarget(v.r))
+		}
+	}
+	v.w.WriteHeader(status)
+	return asPage
+}
+
+// refreshTarget sends the browser back to the page of a form, since a refresh cannot repeat a POST.
+func refreshTarget(r *http.Request) string {
+	if r.Method == http.MethodGet {
+		return ""
+	}
+	if from, err := url.Parse(r.Referer()); err == nil && from.Host == r.Host && from.Host != "" {
+		return "; url=" + from.String()
+	}
+	return "; url=/"
+}
+
+// describe returns a place in words.
+func describe(p *Place) (title, text string) {
+	title = fmt.Sprintf("You are number %d in the queue.", p.Position)
+	switch Phase(p.State) {
+	case Closed:
+		if title = p.Message; title == "" {
+			title = "The queue is closed."
+		}
+		if text = "Nobody is admitted."; p.Position > 0 {
+			text = fmt.Sprintf("If it opens again, you are number %d.", p.Position)
+		}
+	case BeforeStart:
+		title, text = "The queue opens in "+roughly(p.Wait)+".", "Everyone who is here by then gets a random place."
+	case Paused:
+		text = "Admission is paused."
+	default:
+		text = "Your turn comes in " + roughly(p.Wait) + "."
+	}
+	switch p.Replaced {
+	case "expired":
+		text += " The time of your earlier ticket was over."
+	case "other-login":
+		text += " Your earlier ticket belongs to another login."
+	case "invalid":
+		text += " Your earlier ticket is not valid here."
+	}
+	return title, text
+}
+
+func roughly(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return "less than a minute"
+	case d < 90*time.Second:
+		return "about a minute"
+	case d < 2*time.Hour:
+		return fmt.Sprintf("about %d minutes", d.Round(time.Minute)/time.Minute)
+	}
+	return fmt.Sprintf("about %d hours", d.Round(time.Hour)/time.Hour)
+}
+
+// page needs no script and no further request, not even for an icon.
+const page = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<link rel="icon" href="data:,">
+<title>%[1]s</title>
+<main style="max-width: 32rem; margin: 20vh auto 0; padding: 0 1rem; font: 1.1rem/1.5 system-ui, sans-serif">
+<h1>%[1]s</h1>
+<p>%[2]s</p>
+%[3]s</main>
+`
+
+func (v *visit) writePage(title, text string, reloads bool) {
+	note := ""
+	if reloads {
+		note = "<p><small>Keep this page open. It reloads by itself, and you keep your place.</small></p>\n"
+	}
+	fmt.Fprintf(v.w, page, html.EscapeString(title), html.EscapeString(text), note)
+}

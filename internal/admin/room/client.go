@@ -1,0 +1,86 @@
+package room
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxClients is how many clients a limiter remembers at least. It never holds more than twice as many.
+const maxClients = 1 << 17
+
+// limiter is a token bucket for each client, as the generic cell rate algorithm, which needs one time for each. It keeps
+// two generations, so that its memory is bounded and a client that goes on asking is never forgotten.
+type limiter[Client comparable] struct {
+	interval time.Duration // between two requests
+	burst    time.Duration
+
+	mu           sync.Mutex
+	epoch        time.Time
+	young, older map[Client]time.Duration // when each bucket is full again, from epoch
+}
+
+// newLimiter allows count requests in each period, and that many at once.
+func newLimiter[Client comparable](count int, period time.Duration) *limiter[Client] {
+	interval := period / time.Duration(count)
+	return &limiter[Client]{interval: interval, burst: period - interval, epoch: time.Now(), young: map[Client]time.Duration{}}
+}
+
+// take uses a token and returns 0, or else returns the time until there is one.
+func (l *limiter[Client]) take(c Client) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Since(l.epoch)
+	full := max(l.young[c], l.older[c], now)
+	wait := max(full-now-l.burst, 0)
+	if wait == 0 {
+		full += l.interval
+	}
+	if len(l.young) >= maxClients {
+		l.older, l.young = l.young, map[Client]time.Duration{}
+	}
+	l.young[c] = full
+	return wait
+}
+
+// refund returns the token of a request that has failed.
+func (l *limiter[Client]) refund(c Client) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if full, known := l.young[c]; known {
+		l.young[c] = full - l.interval
+	}
+}
+
+// clientAddress returns the address of a visitor, or the /64 network for IPv6, since one household has all of that. Only a
+// proxy on a private address is believed when it names the one before it in X-Forwarded-For.
+func clientAddress(r *http.Request) [16]byte {
+	addr := parseAddress(r.RemoteAddr)
+	for _, hop := range slices.Backward(strings.Split(strings.Join(r.Header["X-Forwarded-For"], ","), ",")) {
+		before := parseAddress(strings.TrimSpace(hop))
+		if !before.IsValid() || addr.IsGlobalUnicast() && !addr.IsPrivate() && !sharedAddresses.Contains(addr) {
+			break
+		}
+		addr = before
+	}
+	b := addr.As16()
+	if addr.Is6() {
+		clear(b[8:])
+	}
+	return b
+}
+
+// sharedAddresses (RFC 6598) are those of the proxies in some clouds.
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+
+// parseAddress takes an address with or without a port. It returns the zero address for anything else.
+func parseAddress(text string) netip.Addr {
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		return withPort.Addr().Unmap()
+	}
+	addr, _ := netip.ParseAddr(text)
+	return addr.Unmap()
+}

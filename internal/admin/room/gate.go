@@ -1,0 +1,210 @@
+package room
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
+)
+
+// Header carries the ticket of a client without cookies. Behind the room, it has that of the admitted visitor.
+const Header = "Spacegrid-Ticket"
+
+const (
+	// askForNew, in Header, gives up an admission for a new place.
+	askForNew = "new"
+	// placesPerUser is how many places in the queue one login gets in an hour.
+	placesPerUser = 5
+	// While others wait, one ticket is good for requestsPerTicket in each ticketPeriod, so that it cannot admit a crowd.
+	requestsPerTicket = 500
+	ticketPeriod      = 10 * time.Second
+	// staleAfter is the age from which a request waits for the room to be read again, for at most freshWait.
+	staleAfter = 4 * tick
+	freshWait  = 500 * time.Millisecond
+)
+
+// visit is one request on its way through the room.
+type visit struct {
+	room  *Room
+	store *store
+	w     http.ResponseWriter
+	r     *http.Request
+	user  uint64
+	// replaced is as in Place.
+	replaced string
+}
+
+// Admit reports whether a request may go on to its route. If not, it has answered it. It blocks while a number is drawn.
+func (r *Room) Admit(w http.ResponseWriter, req *http.Request) bool {
+	v := &visit{room: r, store: r.store.Load(), w: w, r: req}
+	if !v.login() {
+		return false
+	}
+	s := r.current(req.Context())
+	t, held := v.presented(s)
+	if !held {
+		if s, held = v.draw(s, &t); !held {
+			return false
+		}
+	}
+	standing, position := s.judge(&t)
+	if standing != isAdmitted {
+		v.answerPlace(s, &t, position)
+		return false
+	}
+	if s.progress.waiting() > 0 {
+		if wait := r.byTicket.take(position); wait > 0 {
+			v.refuse(http.StatusTooManyRequests, "ticket-overused", "This ticket has made too many requests. It is meant for one visitor.", wait)
+			return false
+		}
+	}
+	fresh := !t.admitted
+	t.admitted, t.number = true, position
+	text := v.store.secret.sign(&t)
+	req.Header.Set(Header, text)
+	if fresh {
+		v.give(&t, text)
+	}
+	return true
+}
+
+// current returns the state of the room. An idle process reads it first. One that cannot reach the grid goes by what it knows.
+func (r *Room) current(ctx context.Context) *snapshot {
+	r.starting.Do(r.start)
+	now := time.Since(r.epoch)
+	idle := now-time.Duration(r.lastRequest.Swap(int64(now))) >= idleAfter-tick
+	if idle {
+		r.woken.Store(int64(now))
+	}
+	s, left := r.snapshot.Load(), time.Duration(r.woken.Load())+freshWait-now
+	if left <= 0 || !idle && time.Since(s.read) < staleAfter {
+		return s
+	}
+	next, _, _ := r.rounds.join(0) // only a visitor can be one too many
+	select {
+	case <-next.done:
+	case <-time.After(left):
+	case <-ctx.Done():
+	}
+	return r.snapshot.Load()
+}
+
+// login identifies the visitor, or answers the request.
+func (v *visit) login() bool {
+	if v.room.config.Login == nil {
+		return true
+	}
+	user, err := v.room.config.Login(v.r)
+	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused {
+		v.refuse(http.StatusUnauthorized, refusal.Code, err.Error(), 0)
+	} else if err != nil {
+		if second := int64(time.Since(v.room.epoch).Seconds()); v.room.loginLogged.Swap(second) != second {
+			v.room.log.Error("the login of a waiting room has failed", "error", err)
+		}
+		v.refuse(http.StatusServiceUnavailable, "", "The login cannot be checked just now. Your place is kept.", time.Second)
+	}
+	v.user = v.store.secret.userID(user)
+	return err == nil
+}
+
+// presented returns the valid ticket of the request, if it has one. Otherwise it notes what is wrong with the one that it has.
+func (v *visit) presented(s *snapshot) (ticket, bool) {
+	texts, wantsNew := []string{v.r.Header.Get(Header)}, v.r.Header.Get(Header) == askForNew
+	if texts[0] == "" || wantsNew {
+		texts = v.cookies()
+	}
+	for _, text := range texts {
+		t, signed := v.store.secret.verify(text)
+		switch standing, _ := s.judge(&t); {
+		case !signed || t.room != s.progress.ID:
+			v.replaced = "invalid"
+		case t.user != 0 && t.user != v.user:
+			v.replaced = "other-login"
+		case standing == hasExpired:
+			v.replaced = "expired"
+		case wantsNew && t.admitted:
+			return ticket{}, false
+		default:
+			v.replaced = ""
+			return t, true
+		}
+	}
+	return ticket{}, false
+}
+
+// draw gives t the next number, and returns the room after that. If it cannot, it answers the request.
+func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
+	phase, r := s.settings.phase(&s.progress, v.store.g.Wall()), v.room
+	if phase == Closed {
+		v.answer(&Place{State: string(Closed), Message: s.settings.Message, Replaced: v.replaced}, "", maxRetry)
+		return nil, false
+	}
+	// Clients without cookies draw with every request, which harms nobody while there is no queue.
+	refund := func() {}
+	if phase != Open || s.progress.Drawn+r.rounds.pending() >= s.progress.Serving || s.settings.limits().Active > 0 {
+		var wait time.Duration
+		if wait, refund = v.takePlace(); wait > 0 {
+			text := fmt.Sprintf("This address or login has taken too many places in the queue. Keep the cookie or the header %s between requests.", Header)
+			v.refuse(http.StatusTooManyRequests, "too-many-tickets", text, wait)
+			return nil, false
+		}
+	}
+	next, index, err := r.rounds.join(1)
+	if err == nil {
+		select {
+		case <-next.done:
+			err = next.err
+		case <-v.r.Context().Done():
+			return nil, false
+		case <-r.ended:
+			err = grid.ErrClosed
+		}
+	}
+	if err != nil {
+		refund()
+		v.refuse(http.StatusServiceUnavailable, "", "The queue cannot be joined just now. Please try again.", time.Second)
+		return nil, false
+	}
+	*t = ticket{room: next.after.progress.ID, number: next.first + index, user: v.user}
+	return next.after, true
+}
+
+// takePlace counts a place against the visitor's login, or else the address.
+func (v *visit) takePlace() (wait time.Duration, refund func()) {
+	if v.user != 0 {
+		return v.room.byUser.take(v.user), func() { v.room.byUser.refund(v.user) }
+	}
+	address := clientAddress(v.r)
+	return v.room.byAddress.take(address), func() { v.room.byAddress.refund(address) }
+}
+
+func (v *visit) answerPlace(s *snapshot, t *ticket, position int64) {
+	place, retry := s.place(position, v.store.g.Wall(), rand.Float64()) //nolint:gosec // only spreads requests
+	place.Replaced = v.replaced
+	text := v.store.secret.sign(t)
+	v.give(t, text)
+	v.answer(&place, text, retry)
+}
+
+// Observe wraps the handler of a guarded route in the process that runs it, which may be another than that of Admit. The
+// calls of an admitted visitor wait for a busy grid instead of being refused, and their delay slows the admissions.
+func (r *Room) Observe(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		t, signed := r.store.Load().secret.verify(req.Header.Get(Header))
+		if signed && t.admitted && !httproute.AsksForStream(req) {
+			defer r.running.Add(-1)
+			writes := req.Method != http.MethodGet && req.Method != http.MethodHead
+			saturated := r.running.Add(1) >= int64(r.config.Runs)
+			r.meter.observeRequest(writes && t.number >= r.current(req.Context()).progress.Rate.From, saturated)
+			// In place, so that the caller sees a form that the handler parses.
+			*req = *req.WithContext(context.WithValue(admission.WithoutShedding(req.Context()), meterKey{}, &r.meter))
+		}
+		handler.ServeHTTP(w, req)
+	})
+}

@@ -1,0 +1,134 @@
+package room
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/network/access"
+)
+
+const (
+	// ticketSpaces begins the name of each room's own space, which has its secret and its spent tickets. Those who
+	// may only operate or monitor the grid cannot read it.
+	ticketSpaces   = "spacegrid.tickets."
+	secretKey      = "secret"
+	progressSuffix = "/progress"
+	// spentLease is how long the use of a ticket is remembered.
+	spentLease = 24 * time.Hour
+)
+
+// ticketEntry is a spent ticket, or the room's secret.
+type ticketEntry struct {
+	Key      string `grid:"key,key"`
+	Room     int64  `grid:"room"`
+	Position int64  `grid:"position,ordered"`
+	Secret   []byte `grid:"secret,omitempty"`
+}
+
+// WorkerRules returns what a worker needs for a room in a secured grid.
+func WorkerRules(unit, name string) access.Rules {
+	return access.Rules{{Right: access.Write, Name: access.RoomSpace, Prefix: unit + "/"}, {Right: access.Own, Name: ticketSpace(unit, name)}}
+}
+
+func ticketSpace(unit, name string) string { return ticketSpaces + unit + "." + name }
+func settingsKey(unit, name string) string { return unit + "/" + name }
+
+// entries are the two entries that each room has in access.RoomSpace.
+type entries struct {
+	settings *grid.Space[settings]
+	progress *grid.Space[progress]
+}
+
+func openEntries(ctx context.Context, g *grid.Grid) (e entries, err error) {
+	if e.settings, err = grid.OpenSpace[settings](ctx, g, access.RoomSpace); err != nil {
+		return e, err
+	}
+	e.progress, err = grid.OpenSpace[progress](ctx, g, access.RoomSpace)
+	return e, err
+}
+
+// store is a room in the grid. It is immutable.
+type store struct {
+	entries
+	g       *grid.Grid
+	key     string
+	tickets *grid.Space[ticketEntry]
+	secret  secret
+}
+
+// openStore creates what is missing of a room, and records the limits that the program declares.
+func openStore(ctx context.Context, g *grid.Grid, c *Config) (_ *store, err error) {
+	s := &store{g: g, key: settingsKey(c.Unit, c.Name)}
+	if s.entries, err = openEntries(ctx, g); err != nil {
+		return nil, err
+	}
+	if s.tickets, err = grid.OpenSpace[ticketEntry](ctx, g, ticketSpace(c.Unit, c.Name)); err != nil {
+		return nil, err
+	}
+	drawn := ticketEntry{Key: secretKey, Secret: make([]byte, secretBytes)}
+	_, _ = rand.Read(drawn.Secret) // it never fails
+	if _, err := s.tickets.Write(ctx, drawn, grid.IfAbsent()); err != nil && !errors.Is(err, grid.ErrExists) {
+		return nil, err
+	}
+	stored, err := s.tickets.Read(ctx, secretKey)
+	if err != nil {
+		return nil, err
+	}
+	s.secret = stored.Secret
+	if len(s.secret) != secretBytes {
+		return nil, fmt.Errorf("entry %s of space %s is malformed: delete it, which voids all tickets", secretKey, ticketSpace(c.Unit, c.Name))
+	}
+	if _, err := s.progress.Write(ctx, newProgress(s.key+progressSuffix, randomInt()), grid.IfAbsent()); err != nil && !errors.Is(err, grid.ErrExists) {
+		return nil, err
+	}
+	_, err = s.settings.Change(ctx, s.key, grid.OrCreate(), grid.Set("unit", c.Unit), grid.Set("room", c.Name), grid.Set("declared", c.Limits))
+	return s, err
+}
+
+func randomInt() int64 {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return int64(binary.BigEndian.Uint64(b[:]) >> 1)
+}
+
+// count adds to the counters of the room, and returns its progress afterwards.
+func (s *store) count(ctx context.Context, drawn, writes int64, congested bool) (progress, error) {
+	if drawn+writes == 0 && !congested {
+		return s.progress.Read(ctx, s.key+progressSuffix)
+	}
+	parts := []grid.ChangePart{grid.Add("drawn", drawn), grid.Add("writes", writes)}
+	if congested {
+		parts = append(parts, grid.Add("congested", 1))
+	}
+	changed, err := s.progress.Change(ctx, s.key+progressSuffix, parts...)
+	return changed.Value, err
+}
+
+// advance makes one step. It returns grid.ErrUnmet if another process was faster.
+func (s *store) advance(ctx context.Context, set *settings, p *progress) (progress, error) {
+	wall := s.g.Wall()
+	in := stepInput{limits: set.limits(), phase: set.phase(p, wall), early: set.early(p, wall), seed: randomInt()}
+	clock, err := s.g.Clock(ctx, 0)
+	in.clock = time.Duration(clock)
+	if err == nil && in.limits.Active > 0 {
+		in.spent, err = s.tickets.Count(ctx, grid.Where("position >= ? and room = ?", p.Expired, p.ID))
+	}
+	if err != nil {
+		return *p, err
+	}
+	next := step(*p, &in)
+	if !p.matters(&next) {
+		return *p, nil
+	}
+	unchanged := grid.If("id = ? and step = ?", p.ID, p.Step)
+	if next.Serving < p.Serving { // whoever has drawn one of these numbers meanwhile is admitted
+		unchanged = grid.If("id = ? and step = ? and drawn = ?", p.ID, p.Step, p.Drawn)
+	}
+	changed, err := s.progress.Change(ctx, p.Key, unchanged, grid.Set("step", next.Step), grid.Set("front", next.Front))
+	return changed.Value, err
+}
