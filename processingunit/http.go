@@ -67,7 +67,7 @@ func (rt *route) serve(task *hosting.Task, w http.ResponseWriter, r *http.Reques
 			clear(w.Header())
 			http.Error(w, "the handler has failed", http.StatusInternalServerError)
 		case out.status >= http.StatusInternalServerError:
-			task.Report(hosting.Failed, "a route has answered with a server error", "status", out.status)
+			out.reportFailure(task)
 		case out.status >= http.StatusBadRequest:
 			task.Count(hosting.Refused)
 		default:
@@ -84,7 +84,8 @@ func (rt *route) serve(task *hosting.Task, w http.ResponseWriter, r *http.Reques
 type routeWriter struct {
 	http.ResponseWriter
 	ctx    context.Context
-	status int // 0 until it is written
+	status int   // 0 until it is written
+	cause  error // of a typed route's server error
 }
 
 // WriteHeader implements http.ResponseWriter.

@@ -110,6 +110,7 @@ type Unit struct {
 	workers  []func(*workerPool)
 	instance instanceParts
 	tables   tableParts
+	origins  []string // see AllowOrigins
 	// signatures are the types of the handlers and services.
 	signatures []signature
 

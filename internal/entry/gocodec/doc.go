@@ -15,6 +15,8 @@
 // languages understand. Decoding accepts the old form too, so a field can get an option while its space has
 // entries.
 //
+// [AppendPlainJSON] and [UnmarshalPlainJSON] convert between Go values and the JSON of browsers, by the same plans.
+//
 // # Errors
 //
 // Errors are of type *space.Error and name the field: CodeInvalid or CodeTooLarge for what cannot

@@ -11,6 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
+const misfitHint = "correct the value, or use a Go type that holds it"
+
 // fieldFailure is an error that collects the path of its field while the recursion unwinds.
 type fieldFailure struct {
 	code         space.Code
@@ -78,7 +80,7 @@ func (p *Plan) misfit(b []byte, reason error) *fieldFailure {
 	if reason != nil {
 		detail += ": " + reason.Error()
 	}
-	hint := "correct the value, or use a Go type that holds it"
+	hint := misfitHint
 	if p.kind == kindTime && msgp.KindOf(value) == msgp.String {
 		hint = `write a time with its zone, such as "2026-12-24T09:00:00Z", or a date`
 	}

@@ -32,6 +32,7 @@ const (
 // Table is the routes of one unit. It implements dispatch.Routes.
 type Table struct {
 	handlers map[string]http.Handler
+	writers  map[string]ErrorWriter
 	hosted   *dispatch.Hosted
 	entry    http.ServeMux // dispatches the requests of this process's clients
 	local    http.ServeMux // runs forwarded requests
@@ -79,7 +80,8 @@ type exchange struct {
 	w       http.ResponseWriter
 	r       *http.Request
 	handler http.Handler
-	begun   bool // the status has been written
+	errors  ErrorWriter // nil for plain text
+	begun   bool        // the status has been written
 
 	deadlines *deadlineWriter // nil if the server has none, or its own
 	stream    *streamWriter   // nil unless the request asks for a stream
@@ -92,27 +94,27 @@ func (t *Table) route(pattern string) http.Handler {
 		ctx, span := porttrace.Start(r, pattern, true)
 		defer span.End()
 		w = span.Observe(w)
-		x, stream := &exchange{w: w, r: r, handler: handler}, asksForStream(r)
+		x, stream := &exchange{w: w, r: r, handler: handler, errors: t.writers[pattern]}, asksForStream(r)
 		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || stream || !hasSmallBody(r), Exchange: x}
 		if x.deadlines = newDeadlineWriter(w, r); x.deadlines != nil {
 			x.w = x.deadlines
 			defer x.deadlines.end()
 		}
 		if len(c.ID) > dispatch.MaxIDBytes {
-			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
+			x.fail(w, http.StatusBadRequest, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes))
 			return
 		}
 		if !c.Pinned && r.ContentLength > 0 {
 			var err error
 			if c.Body, err = readBody(x.w, r); err != nil {
-				http.Error(w, "the body of the request is incomplete", http.StatusBadRequest)
+				x.fail(w, http.StatusBadRequest, "the body of the request is incomplete")
 				return
 			}
 		}
 		if stream {
 			if c.Stream = t.hosted.OpenStream(); c.Stream == nil {
 				w.Header().Set("Retry-After", "1")
-				http.Error(w, "this instance has as many open streams as it takes, and the request was not run", http.StatusServiceUnavailable)
+				x.fail(w, http.StatusServiceUnavailable, "this instance has as many open streams as it takes, and the request was not run")
 				return
 			}
 			x.stream = &streamWriter{ResponseWriter: x.w, stream: c.Stream}
@@ -218,9 +220,9 @@ func (x *exchange) finish(r dispatch.Reply) {
 		panic(http.ErrAbortHandler) // break the connection, so that the client cannot take a part for the whole
 	case r.Status == dispatch.Unavailable:
 		x.w.Header().Set("Retry-After", "1")
-		http.Error(x.w, "the service is overloaded or stopping, and the request was not run", http.StatusServiceUnavailable)
+		x.fail(x.w, http.StatusServiceUnavailable, "the service is overloaded or stopping, and the request was not run")
 	default:
-		http.Error(x.w, "an instance failed during the request, which may have taken effect", http.StatusBadGateway)
+		x.fail(x.w, http.StatusBadGateway, "an instance failed during the request, which may have taken effect")
 	}
 }
 

@@ -1,0 +1,164 @@
+package jsonroute
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"reflect"
+	"strconv"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+)
+
+// responseBytes is the first capacity of a response, which most do not outgrow.
+const responseBytes = 256
+
+// Config is the part of a route that does not depend on its types.
+type Config struct {
+	Pattern string   // of http.ServeMux, with a method
+	Origins []string // the other origins whose pages may call it
+	Strict  bool     // unknown fields are refused
+	// Method says that the function is a transaction with a routing key, and not a service.
+	Method bool
+	// Transient reports whether an error of the grid is worth a retry.
+	Transient func(error) bool
+	// Report gets the cause of a response with a status of 500 or more, before it is written.
+	Report func(w http.ResponseWriter, cause error)
+}
+
+// Function is what a route calls.
+type Function[Request, Response any] interface {
+	Call(ctx context.Context, request Request) (Response, error)
+	CallOnce(ctx context.Context, id string, request Request) (Response, error)
+}
+
+// Route is the http.Handler of one pattern. It is immutable.
+type Route struct {
+	config  Config
+	pattern pattern
+	origins *originPolicy
+	// keyField is the stored name of a method's routing key.
+	keyField string
+	// run serves a request up to the function's response.
+	run func(w http.ResponseWriter, r *http.Request) (any, *problem)
+}
+
+// New returns a route. login may be nil. It fails if the pattern has no method, if a wildcard names no field of Request,
+// or if a method's Request has no routing key.
+func New[Request, Response any](c Config, f Function[Request, Response], login func(*http.Request, *Request) (string, error)) (*Route, error) {
+	rt, err := newRoute(c, reflect.TypeFor[Request]())
+	if err != nil {
+		return nil, err
+	}
+	rt.run = func(w http.ResponseWriter, r *http.Request) (any, *problem) {
+		var request Request
+		if p := rt.decode(w, r, &request); p != nil {
+			return nil, p
+		}
+		var user string
+		if login != nil {
+			var err error
+			if user, err = login(r, &request); err != nil {
+				return nil, rt.problemOfLogin(err)
+			}
+		}
+		id, p := rt.prepareCall(r, user, &request)
+		if p != nil {
+			return nil, p
+		}
+		response, err := call(r.Context(), f, id, request)
+		if err != nil {
+			return nil, rt.problemOfCall(err, &request, id != "")
+		}
+		return response, nil
+	}
+	return rt, nil
+}
+
+func newRoute(c Config, request reflect.Type) (_ *Route, err error) {
+	rt := &Route{config: c}
+	if rt.pattern, err = parsePattern(c.Pattern); err != nil {
+		return nil, err
+	}
+	for _, name := range rt.pattern.wildcards {
+		if !gocodec.HasField(request, name) {
+			return nil, fmt.Errorf("%s has no field for the wildcard {%s}: name it as in the field's grid tag", request, name)
+		}
+	}
+	if c.Method {
+		if _, err := gocodec.RoutingKey(reflect.New(request).Interface(), grid.Key); err != nil {
+			return nil, err
+		}
+		rt.keyField = gocodec.RoutingName(request, grid.Key)
+	}
+	rt.origins, err = newOriginPolicy(c.Origins)
+	return rt, err
+}
+
+func call[Request, Response any](ctx context.Context, f Function[Request, Response], id string, request Request) (Response, error) {
+	if id == "" {
+		return f.Call(ctx, request)
+	}
+	return f.CallOnce(ctx, id, request)
+}
+
+// ServeHTTP implements http.Handler.
+func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, p := rt.respond(w, r)
+	if p == nil {
+		rt.write(w, r, http.StatusOK, body)
+		return
+	}
+	if p.cause != nil {
+		rt.config.Report(w, p.cause)
+	}
+	rt.writeProblem(w, r, p)
+}
+
+func (rt *Route) respond(w http.ResponseWriter, r *http.Request) ([]byte, *problem) {
+	if p := rt.origins.check(r); p != nil {
+		return nil, p
+	}
+	response, p := rt.run(w, r)
+	if p != nil {
+		return nil, p
+	}
+	body, err := gocodec.AppendPlainJSON(make([]byte, 0, responseBytes), response)
+	if err != nil {
+		return nil, failed(effectDone, fmt.Errorf("the response has no JSON: %w", err))
+	}
+	return body, nil
+}
+
+// WriteError is the route's httproute.ErrorWriter.
+func (rt *Route) WriteError(w http.ResponseWriter, r *http.Request, status int, text string) {
+	p := malformed("", text)
+	switch status {
+	case http.StatusServiceUnavailable:
+		p = unavailable(effectNone, nil)
+	case http.StatusBadGateway:
+		p = indeterminate(r.Header.Get(keyHeader) != "", nil)
+	}
+	p.status = status
+	rt.writeProblem(w, r, p)
+}
+
+func (rt *Route) writeProblem(w http.ResponseWriter, r *http.Request, p *problem) {
+	if p.status == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	rt.write(w, r, p.status, p.json())
+}
+
+func (rt *Route) write(w http.ResponseWriter, r *http.Request, status int, body []byte) {
+	body = append(body, '\n')
+	h := w.Header()
+	rt.origins.allow(h, r)
+	h["Content-Type"] = []string{typeJSON}
+	h["Content-Length"] = []string{strconv.Itoa(len(body))}
+	h["Cache-Control"] = []string{"no-store"}
+	h["X-Content-Type-Options"] = []string{"nosniff"}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // a client that has gone needs no answer
+}
