@@ -4,6 +4,7 @@
 //   - A [Method] handles a request as one transaction, which may read, write and search any space. It runs
 //     on a member, and with Config.MethodsOnWorkers also on workers.
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
+//     [Method.Route] and [Service.Route] add a route that calls the function with JSON.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.

@@ -47,6 +47,8 @@ func main() {
 		return p, visits.Change(ctx, a.Item, grid.Add("count", 1), grid.OrCreate())
 	})
 
+	addTypedRoutes(u)
+
 	u.HTTP("GET /items/{id}", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch p, err := prices.Read(r.Context(), r.PathValue("id")); {
 		case errors.Is(err, grid.ErrNotFound):

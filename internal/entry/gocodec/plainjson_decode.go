@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
-	"math"
 	"reflect"
 	"regexp"
 	"slices"
@@ -14,12 +13,17 @@ import (
 	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // maxNumberBytes limits the text of a Go decimal or big integer. Its exponent has at most three digits: such a type
 // reads 1e999999999 at once, and then needs a gigabyte to write it.
 const maxNumberBytes = 1 << 10
+
+// longIntegerDigits is the length of 2^64.
+const longIntegerDigits = 20
 
 var hugeExponent = regexp.MustCompile(`[eEpP][+-]?[0_]*[1-9][0-9_]{3}`)
 
@@ -41,7 +45,7 @@ func (e *InputError) Error() string {
 func UnmarshalPlainJSON(text []byte, v any, strict bool) *InputError {
 	to := reflect.ValueOf(v).Elem()
 	p := For(to.Type())
-	b, err := msgp.FromJSONWithDigits(make([]byte, 0, len(text)), text, func(steps []string, _ []byte) bool { return p.wantsDigits(steps) })
+	b, err := msgp.FromJSONWithDigits(make([]byte, 0, len(text)), text, func(steps []string, digits []byte) bool { return p.wantsDigits(steps, digits) })
 	if err != nil {
 		return &InputError{Reason: strings.TrimPrefix(err.Error(), "msgp: ")}
 	}
@@ -94,7 +98,7 @@ func (f *fieldFailure) input() *InputError {
 }
 
 // wantsDigits reports whether the part at a path reads a number from its text, which a float might round.
-func (p *Plan) wantsDigits(steps []string) bool {
+func (p *Plan) wantsDigits(steps []string, digits []byte) bool {
 	for _, step := range steps {
 		if p = p.direct(); p.kind == kindSlice || p.kind == kindArray {
 			p = p.element(0)
@@ -105,7 +109,12 @@ func (p *Plan) wantsDigits(steps []string) bool {
 	if p = p.direct(); p.sqlNull() {
 		p = p.listed[0].plan.direct()
 	}
-	return p.numeric && !p.free() || p.kind == kindString && p.structural()
+	return p.numeric && !p.free() || p.structural() && (p.kind == kindString || p.numberKind() && isLongInteger(digits))
+}
+
+// isLongInteger reports whether a number has no point, and may exceed 64 bits. JavaScript writes floats below 1e21 so.
+func isLongInteger(digits []byte) bool {
+	return len(digits) >= longIntegerDigits && len(bytes.TrimLeft(digits, "-0123456789")) == 0
 }
 
 func (p *Plan) readPlain(b []byte, v reflect.Value, strict bool) *fieldFailure {
@@ -124,10 +133,14 @@ func (p *Plan) fromPlain(dst, value []byte) ([]byte, *fieldFailure) {
 	p = p.direct()
 	switch stored := msgp.KindOf(value); {
 	case stored == msgp.Nil:
-	case p.sqlNull() && !(stored == msgp.Map && p.holdsValid(value)):
+	case p.sqlNull() && (stored != msgp.Map || !p.holdsValid(value)):
 		return p.listed[0].plan.fromPlain(dst, value)
 	case p.numeric && !p.free():
-		return append(dst, value...), p.checkNumber(value)
+		return p.fromPlainNumber(dst, value)
+	case p.form == JSON, p.free() && p.kind != kindInterface:
+		if _, failed := p.read(value, reflect.New(p.goType).Elem()); failed != nil { // only its unmarshaler knows what it takes
+			return restoreIntegers(dst, value), nil
+		}
 	case stored == msgp.Array && p.record():
 		return nil, p.misfit(value, nil)
 	case stored == msgp.Array:
@@ -138,6 +151,41 @@ func (p *Plan) fromPlain(dst, value []byte) ([]byte, *fieldFailure) {
 		return p.fromPlainString(dst, value)
 	}
 	return append(dst, value...), nil
+}
+
+func (p *Plan) fromPlainNumber(dst, value []byte) ([]byte, *fieldFailure) {
+	if failed := p.checkNumber(value); failed != nil || p.form != JSON {
+		return append(dst, value...), failed
+	}
+	v := reflect.New(p.goType) // its UnmarshalJSON may take no string
+	if err := guarded(func() error { return unmarshalText(v.Interface(), value) }); err != nil {
+		return nil, p.misfit(value, err)
+	}
+	return p.append(dst, v.Elem(), 1)
+}
+
+// restoreIntegers appends a value in which the strings that stand for integers beyond 2^53 are integers again.
+func restoreIntegers(dst, value []byte) []byte {
+	switch msgp.KindOf(value) {
+	case msgp.Array:
+		elements := elementsOf(value)
+		dst = msgp.AppendArrayHeader(dst, len(elements))
+		for _, element := range elements {
+			dst = restoreIntegers(dst, element)
+		}
+		return dst
+	case msgp.Map:
+		n, _, _ := msgp.ReadMapHeader(value)
+		dst = msgp.AppendMapHeader(dst, n)
+		for key, member := range pairsOf(value) {
+			dst = restoreIntegers(append(dst, key...), member)
+		}
+		return dst
+	}
+	if n := declared.Exactly(predicate.Int, value); n != nil && !isSafeInteger(n) {
+		value = n
+	}
+	return append(dst, value...)
 }
 
 // checkNumber refuses what would give a Go decimal a huge exponent, which its binary form can do too.
@@ -192,10 +240,10 @@ func (p *Plan) fromPlainString(dst, value []byte) ([]byte, *fieldFailure) {
 			return nil, invalid("", "bytes are written in base64")
 		}
 		return msgp.AppendBytes(dst, raw), nil
-	case p.structural() && p.kind == kindFloat && string(text) == infinity:
-		return msgp.AppendFloat(dst, math.Inf(1)), nil
-	case p.structural() && p.kind == kindFloat && string(text) == negativeInfinity:
-		return msgp.AppendFloat(dst, math.Inf(-1)), nil
+	case p.structural() && p.kind == kindFloat && (string(text) == infinity || string(text) == negativeInfinity || isLongInteger(text)):
+		if f, err := strconv.ParseFloat(string(text), 64); err == nil {
+			return msgp.AppendFloat(dst, f), nil
+		}
 	}
 	return append(dst, value...), nil
 }

@@ -171,13 +171,18 @@ func appendPlainScalar(dst, value []byte) []byte {
 		t, _, _ := msgp.ReadTime(value)
 		return append(t.UTC().AppendFormat(append(dst, '"'), time.RFC3339Nano), '"')
 	case msgp.Int:
-		if n, _, err := msgp.ReadInt(value); err != nil || n > maxSafeInteger || n < -maxSafeInteger {
+		if !isSafeInteger(value) {
 			dst, _ = msgp.AppendJSON(append(dst, '"'), value)
 			return append(dst, '"')
 		}
 	}
 	dst, _ = msgp.AppendJSON(dst, value) // Marshal has checked it
 	return dst
+}
+
+func isSafeInteger(value []byte) bool {
+	n, _, err := msgp.ReadInt(value)
+	return err == nil && -maxSafeInteger <= n && n <= maxSafeInteger
 }
 
 func appendPlainString(dst, text []byte) []byte {
