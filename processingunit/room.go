@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
+	"github.com/spacegrid/spacegrid/processingunit/internal/jsonroute"
 )
 
 // The refusals of [Room.Spend], with the codes "ticket-spent" and "ticket-invalid".
@@ -145,16 +147,25 @@ func (r *Room) checkRoutes(parts *instanceParts) error {
 	return nil
 }
 
-// guard puts the routes behind their rooms, and returns the checks for the process at which a request enters.
-func guard(rooms []*Room, routes map[string]http.Handler) map[string]httproute.Gate {
+// guard puts the handlers of routes behind their rooms, and returns the checks for the process at which a request enters.
+func guard(parts *instanceParts, handlers map[string]http.Handler) map[string]httproute.Gate {
 	gates := map[string]httproute.Gate{}
-	for pattern, handler := range routes {
-		i := slices.IndexFunc(rooms, func(r *Room) bool { return slices.Contains(r.routes, pattern) })
+	for _, rt := range parts.routes {
+		i := slices.IndexFunc(parts.rooms, func(r *Room) bool { return slices.Contains(r.routes, rt.pattern) })
 		if i < 0 {
-			i = slices.IndexFunc(rooms, func(r *Room) bool { return len(r.routes) == 0 })
+			i = slices.IndexFunc(parts.rooms, func(r *Room) bool { return len(r.routes) == 0 })
 		}
-		if i >= 0 {
-			routes[pattern], gates[pattern] = rooms[i].room.Observe(handler), rooms[i].room.Admit
+		// A CORS preflight request has no cookies.
+		if i < 0 || strings.HasPrefix(rt.pattern, http.MethodOptions) {
+			continue
+		}
+		guarding := parts.rooms[i].room
+		handlers[rt.pattern], gates[rt.pattern] = guarding.Observe(handlers[rt.pattern]), guarding.Admit
+		if typed, ok := rt.handler.(*jsonroute.Route); ok {
+			gates[rt.pattern] = func(w http.ResponseWriter, r *http.Request) bool {
+				typed.AllowOrigin(w.Header(), r)
+				return guarding.Admit(w, r)
+			}
 		}
 	}
 	return gates

@@ -310,6 +310,24 @@ func TestRoomClosesWhenSoldOut(t *testing.T) {
 	})
 }
 
+// Those who wait need nothing of the members: a worker that is cut off tells them their places at once.
+func TestRoomAnswersWithoutTheGrid(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		u, ann, bob := deployBoxOffice(t, c, processingunit.RoomOptions{})[1], newVisitor(0), newVisitor(1)
+		setRoom(t, c.Dial(), room.Change{Paused: new(true)})
+		ann.expect(t, u, "GET /", "429 paused 1")
+		c.Isolate(0)
+		bob.expect(t, u, "GET /", "503 unavailable 0")
+		began := time.Now()
+		if ann.expect(t, u, "GET /", "429 paused 1"); time.Since(began) > 0 {
+			t.Errorf("the answer took %v", time.Since(began))
+		}
+		c.Heal()
+		c.Await("the room gives places again", func() bool { return bob.ask(u, "GET /").Position > 1 })
+		ann.expect(t, u, "GET /", "429 paused 1")
+	})
+}
+
 // A misspelt pattern would leave a route unguarded, so it fails the deployment.
 func TestRoomNeedsItsRoutes(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {

@@ -101,13 +101,15 @@ func (v *visit) login() bool {
 		return true
 	}
 	user, err := v.room.config.Login(v.r)
-	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused {
+	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused && refusal.Code != "" {
 		v.refuse(http.StatusUnauthorized, refusal.Code, err.Error(), 0)
+	} else if refused {
+		v.refuse(http.StatusUnauthorized, "unauthorized", "The login was refused.", 0)
 	} else if err != nil {
 		if second := int64(time.Since(v.room.epoch).Seconds()); v.room.loginLogged.Swap(second) != second {
 			v.room.log.Error("the login of a waiting room has failed", "error", err)
 		}
-		v.refuse(http.StatusServiceUnavailable, "", "The login cannot be checked just now. Your place is kept.", time.Second)
+		v.refuse(http.StatusServiceUnavailable, "unavailable", "The login cannot be checked just now. Your place is kept.", time.Second)
 	}
 	v.user = v.store.secret.userID(user)
 	return err == nil
@@ -168,7 +170,7 @@ func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
 	}
 	if err != nil {
 		refund()
-		v.refuse(http.StatusServiceUnavailable, "", "The queue cannot be joined just now. Please try again.", time.Second)
+		v.refuse(http.StatusServiceUnavailable, "unavailable", "The queue cannot be joined just now. Please try again.", time.Second)
 		return nil, false
 	}
 	*t = ticket{room: next.after.progress.ID, number: next.first + index, user: v.user}

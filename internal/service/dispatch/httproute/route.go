@@ -33,6 +33,7 @@ const (
 type Table struct {
 	handlers map[string]http.Handler
 	gates    map[string]Gate
+	writers  map[string]ErrorWriter
 	hosted   *dispatch.Hosted
 	entry    http.ServeMux // dispatches the requests of this process's clients
 	local    http.ServeMux // runs forwarded requests
@@ -86,7 +87,8 @@ type exchange struct {
 	w       http.ResponseWriter
 	r       *http.Request
 	handler http.Handler
-	begun   bool // the status has been written
+	errors  ErrorWriter // nil for plain text
+	begun   bool        // the status has been written
 
 	deadlines *deadlineWriter // nil if the server has none, or its own
 	stream    *streamWriter   // nil unless the request asks for a stream
@@ -99,7 +101,7 @@ func (t *Table) route(pattern string) http.Handler {
 		ctx, span := porttrace.Start(r, pattern, true)
 		defer span.End()
 		w = span.Observe(w)
-		x, stream := &exchange{w: w, r: r, handler: handler}, AsksForStream(r)
+		x, stream := &exchange{w: w, r: r, handler: handler, errors: t.writers[pattern]}, AsksForStream(r)
 		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || stream || !hasSmallBody(r), Exchange: x}
 		if x.deadlines = newDeadlineWriter(w, r); x.deadlines != nil {
 			x.w = x.deadlines
@@ -109,20 +111,20 @@ func (t *Table) route(pattern string) http.Handler {
 			return
 		}
 		if len(c.ID) > dispatch.MaxIDBytes {
-			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
+			x.fail(w, http.StatusBadRequest, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes))
 			return
 		}
 		if !c.Pinned && r.ContentLength > 0 {
 			var err error
 			if c.Body, err = readBody(x.w, r); err != nil {
-				http.Error(w, "the body of the request is incomplete", http.StatusBadRequest)
+				x.fail(w, http.StatusBadRequest, "the body of the request is incomplete")
 				return
 			}
 		}
 		if stream {
 			if c.Stream = t.hosted.OpenStream(); c.Stream == nil {
 				w.Header().Set("Retry-After", "1")
-				http.Error(w, "this instance has as many open streams as it takes, and the request was not run", http.StatusServiceUnavailable)
+				x.fail(w, http.StatusServiceUnavailable, "this instance has as many open streams as it takes, and the request was not run")
 				return
 			}
 			x.stream = &streamWriter{ResponseWriter: x.w, stream: c.Stream}
@@ -228,9 +230,9 @@ func (x *exchange) finish(r dispatch.Reply) {
 		panic(http.ErrAbortHandler) // break the connection, so that the client cannot take a part for the whole
 	case r.Status == dispatch.Unavailable:
 		x.w.Header().Set("Retry-After", "1")
-		http.Error(x.w, "the service is overloaded or stopping, and the request was not run", http.StatusServiceUnavailable)
+		x.fail(x.w, http.StatusServiceUnavailable, "the service is overloaded or stopping, and the request was not run")
 	default:
-		http.Error(x.w, "an instance failed during the request, which may have taken effect", http.StatusBadGateway)
+		x.fail(x.w, http.StatusBadGateway, "an instance failed during the request, which may have taken effect")
 	}
 }
 
@@ -293,7 +295,10 @@ func parseHeader(p *wire.Parser, into http.Header) {
 		for m := p.Uvarint(); m > 0 && p.Err() == nil; m-- {
 			values = append(values, p.String(maxText))
 		}
-		into[name] = append(into[name], values...) // a gate may have set a cookie
+		if name == "Set-Cookie" { // a gate may have set one
+			values = append(into[name], values...)
+		}
+		into[name] = values
 	}
 }
 
