@@ -63,7 +63,7 @@ func (u *Unit) deploy(ctx context.Context, g *grid.Grid, handles bool) error {
 		engine.Host(g).Deployments.Step(u.name, "its deployment has failed")
 		return err
 	}
-	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g)
+	u.mu.g, u.mu.state, u.mu.handles, u.mu.crew = g, Ready, handles, startWorkerPool(u, g, handles)
 	engine.Host(g).Deployments.End(u.name)
 	return nil
 }

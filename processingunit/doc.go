@@ -5,6 +5,8 @@
 //     on a member, and with Config.MethodsOnWorkers also on workers.
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
+//     [OnDead] gets those that die.
+//   - A [Timer] calls a method later. A transaction sets, moves or cancels it.
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.
 //

@@ -8,7 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// WorkOptions configure how the function of a [Claim], [Every] or [Watch] is run. Zero fields use
+// WorkOptions configure how the function of a [Claim], [Every] or [Watch] is run, or a [TimerWith]. Zero fields use
 // their defaults. A value out of range panics when the function is added.
 type WorkOptions struct {
 	// Workers is the number of concurrent jobs of a Claim in each process; default 8. Schedules and

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/internal/admin/timers"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -73,6 +74,9 @@ func (u *Unit) rulesFor(p part) access.Rules {
 		return access.Rules{{Right: access.Read, Name: p.name}}
 	case "claim":
 		return access.Rules{{Right: access.Own, Name: p.name + "-dead"}}
+	case "timer":
+		queue := timers.QueueOf(u.name, p.name)
+		return access.Rules{{Right: access.Own, Name: string(queue)}, {Right: access.Own, Name: queue.Dead()}}
 	case "schedule":
 		return access.Rules{write(taskSpace, jobstate.ScheduleKey(u.name, ""))}
 	case "watch":

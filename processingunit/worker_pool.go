@@ -39,6 +39,8 @@ var (
 type workerPool struct {
 	unit *Unit
 	g    *grid.Grid
+	// handles says that the process is a member with the unit's handlers.
+	handles bool
 
 	taking, working, leaving          context.Context
 	endTaking, endWorking, endLeaving context.CancelCauseFunc
@@ -47,8 +49,8 @@ type workerPool struct {
 	done chan struct{}
 }
 
-func startWorkerPool(u *Unit, g *grid.Grid) *workerPool {
-	c := &workerPool{unit: u, g: g, done: make(chan struct{})}
+func startWorkerPool(u *Unit, g *grid.Grid, handles bool) *workerPool {
+	c := &workerPool{unit: u, g: g, handles: handles, done: make(chan struct{})}
 	c.leaving, c.endLeaving = context.WithCancelCause(context.Background())
 	c.working, c.endWorking = context.WithCancelCause(c.leaving)
 	c.taking, c.endTaking = context.WithCancelCause(hosting.WithOptions(c.working, hosting.Options{Uncounted: true})) // polls are not traffic

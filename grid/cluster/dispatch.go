@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
+	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
@@ -78,7 +79,7 @@ func (m *memberDispatch) Lookup(unit, name string) (method, expected bool) {
 	return false, false
 }
 
-// Due looks only at spaces with a limit on attempts, which every queue of a unit has.
+// Due looks only at spaces with a limit on attempts, which every queue of a unit has. Timers are no work for workers.
 func (m *memberDispatch) Due() map[string]int {
 	s, due := m.n.Cluster.State(), map[string]int{}
 	for _, g := range s.Groups {
@@ -87,7 +88,7 @@ func (m *memberDispatch) Due() map[string]int {
 			continue
 		}
 		for i := range s.Spaces {
-			if def := &s.Spaces[i]; def.MaxAttempts > 0 {
+			if def := &s.Spaces[i]; def.MaxAttempts > 0 && !jobstate.HasTimers(def) {
 				for _, p := range h.FSM.All() {
 					due[def.Name] += p.Count(def.ID)
 				}

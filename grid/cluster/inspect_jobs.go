@@ -62,6 +62,9 @@ func (in inspector) jobsIn(p *space.Partition, def *space.Definition) overview.J
 		jobs.OldestSeconds = in.n.monitor.Ages.Of(p.ID(), def.ID, first.Version, p.Changelog().Last(), time.Now()).Seconds()
 		return false
 	})
+	if jobstate.HasTimers(def) {
+		splitTimers(&jobs, p, def.ID, in.n.cfg.Wall())
+	}
 	if e, ok := p.RecentEntry(def.DeadLetter); ok {
 		if jobs.Failure = jobstate.FailureOf(e.Value); jobs.Failure != nil {
 			jobs.Failure = jobstate.ExplainDead(e.Value, def.MaxAttempts)

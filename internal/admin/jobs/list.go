@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -45,7 +46,7 @@ type Job struct {
 	State State           `json:"state"`
 	// Attempts counts the failed attempts. For a dead job without a record of them, it is the queue's limit.
 	Attempts int               `json:"attempts"`
-	Due      time.Time         `json:"due,omitzero"` // of a waiting job
+	Due      time.Time         `json:"due,omitzero"` // of a waiting job, or a timer
 	Failure  *jobstate.Failure `json:"failure,omitempty"`
 	Value    json.RawMessage   `json:"value"` // without the reserved fields
 }
@@ -63,10 +64,14 @@ type Selection struct {
 	Limit int    // at most MaxLimit
 }
 
+func (s Selection) selects(state State) bool { return s.State == "" || s.State == state }
+
 // Queue is an open queue.
 type Queue struct {
 	g   *grid.Grid
 	def space.Definition
+	// notices is the space of its [jobstate.NoticeQueue], or 0.
+	notices space.ID
 }
 
 // Open returns the queue in a space.
@@ -83,7 +88,23 @@ func Open(ctx context.Context, g *grid.Grid, name string) (*Queue, error) {
 	case def.Mode == space.Eventual:
 		return nil, invalid(fmt.Sprintf("space %q is eventual, so it is no queue", name), "")
 	}
-	return &Queue{g, def}, nil
+	q := &Queue{g: g, def: def}
+	if notices, ok := engine.Router(g).State().Space(jobstate.NoticeQueue(name)); ok {
+		q.notices = notices.ID
+	}
+	return q, nil
+}
+
+// DeadLetterSpace returns the name of the space that has the queue's dead jobs, or else the one that a unit would give it.
+func (q *Queue) DeadLetterSpace() string {
+	return cmp.Or(q.g.SpaceName(q.def.DeadLetter), q.def.Name+"-dead")
+}
+
+// SharesDeadLetters reports whether another queue has the same dead-letter space.
+func (q *Queue) SharesDeadLetters() bool {
+	return q.def.DeadLetter != 0 && slices.ContainsFunc(engine.Router(q.g).State().Spaces, func(other space.Definition) bool {
+		return other.DeadLetter == q.def.DeadLetter && other.ID != q.def.ID
+	})
 }
 
 // Supported reports whether the grid's level allows jobs to be recorded and managed.
@@ -103,14 +124,20 @@ type part struct {
 }
 
 // List counts the jobs in each selected state, and returns up to s.Limit of them: by state, then by
-// partition, then oldest first. It returns fewer if those of a partition exceed 4 MiB.
+// partition, then oldest first. Timers are in the order of their times. It returns fewer if those of a partition exceed 4 MiB.
 func (q *Queue) List(ctx context.Context, s Selection) (*Listing, error) {
 	switch {
 	case s.State != "" && !slices.Contains(states, s.State):
 		return nil, invalid(fmt.Sprintf("there is no job state %q", s.State), "use ready, running, waiting or dead")
 	case s.Limit < 0 || s.Limit > MaxLimit:
 		return nil, invalid(fmt.Sprintf("a listing has 0 to %d jobs", MaxLimit), "narrow it by state or key")
+	case jobstate.HasTimers(&q.def):
+		return q.listTimers(ctx, s)
 	}
+	return q.list(ctx, s)
+}
+
+func (q *Queue) list(ctx context.Context, s Selection) (*Listing, error) {
 	parts := q.parts(s)
 	if err := q.read(ctx, parts, s.Key); err != nil {
 		return nil, err
@@ -143,7 +170,7 @@ func (q *Queue) List(ctx context.Context, s Selection) (*Listing, error) {
 
 func (q *Queue) parts(s Selection) (parts []*part) {
 	for _, state := range states {
-		if s.State != "" && s.State != state {
+		if !s.selects(state) {
 			continue
 		}
 		for p := range space.PartitionID(q.g.Partitions()) {
@@ -183,13 +210,16 @@ func (q *Queue) jobOf(e *space.Entry, state State, now time.Time) (j Job, err er
 	if fields != nil {
 		value = jobstate.Strip(fields)
 	}
-	if state != Dead {
-		j.Failure = jobstate.Explain(fields, e.Attempts)
-	} else if j.Failure = jobstate.ExplainDead(fields, q.def.MaxAttempts); j.Failure != nil {
-		j.Attempts = j.Failure.Attempts
-	}
 	if state == Waiting {
 		j.Due = dueOf(e, now)
+	}
+	if state != Dead && jobstate.HasTimers(&q.def) {
+		j.Attempts, j.Due = jobstate.TimerAttempts(fields), jobstate.TimerDue(fields)
+	}
+	if state != Dead {
+		j.Failure = jobstate.Explain(fields, j.Attempts)
+	} else if j.Failure = jobstate.ExplainDead(fields, q.def.MaxAttempts); j.Failure != nil {
+		j.Attempts = j.Failure.Attempts
 	}
 	if j.Key, err = msgp.AppendJSON(nil, msgp.AppendString(nil, e.Key)); err == nil {
 		j.Value, err = msgp.AppendJSON(nil, value)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 )
@@ -52,6 +51,8 @@ func (q *Queue) Reschedule(ctx context.Context, key []byte, at time.Time) error 
 	switch {
 	case at.Year() > 9999:
 		return invalid(fmt.Sprintf("%v is after the year 9999", at), "")
+	case jobstate.HasTimers(&q.def):
+		return q.moveTimer(ctx, key, at)
 	case q.def.Shape == space.ShapeFields:
 		ops = append(ops, q.op(space.OpChange, key, mark))
 	case delay > space.MaxClaimLease:
@@ -71,21 +72,25 @@ func (q *Queue) Reschedule(ctx context.Context, key []byte, at time.Time) error 
 // Retry moves a dead job to the end of the queue, with all its attempts and without its failure. It
 // returns grid.ErrExists if the queue has a job with the same key.
 func (q *Queue) Retry(ctx context.Context, key []byte) error {
-	for {
-		dead, err := q.atomically(ctx, q.deadOp(space.OpRead, key))
-		if err == nil {
-			err = q.revive(ctx, &dead.Entries[0])
-		}
-		if !errors.Is(err, grid.ErrConflict) {
-			return q.explain(key, "dead job", err)
-		}
-	}
+	return q.explain(key, "dead job", q.onDead(ctx, key, q.revive))
 }
 
 // Discard removes a dead job.
 func (q *Queue) Discard(ctx context.Context, key []byte) error {
-	_, err := q.atomically(ctx, q.deadOp(space.OpTake, key))
-	return q.explain(key, "dead job", err)
+	return q.explain(key, "dead job", q.onDead(ctx, key, q.discard))
+}
+
+// onDead reads a dead job and calls do, again if the job has changed in between.
+func (q *Queue) onDead(ctx context.Context, key []byte, do func(context.Context, *space.Entry) error) error {
+	for {
+		dead, err := q.atomically(ctx, q.deadOp(space.OpRead, key))
+		if err == nil {
+			err = do(ctx, &dead.Entries[0])
+		}
+		if !errors.Is(err, grid.ErrConflict) {
+			return err
+		}
+	}
 }
 
 // RetryAll is Retry for the jobs that are dead when it starts. Those of a partition keep their order.
@@ -94,18 +99,24 @@ func (q *Queue) RetryAll(ctx context.Context) (Outcome, error) { return q.eachDe
 
 // DiscardAll is Discard for all dead jobs, in the manner of RetryAll.
 func (q *Queue) DiscardAll(ctx context.Context) (Outcome, error) {
-	return q.eachDead(ctx, func(ctx context.Context, e *space.Entry) error {
-		_, err := q.atomically(ctx, q.takeDead(e))
-		return err
-	})
+	return q.eachDead(ctx, q.discard)
 }
 
-func (q *Queue) revive(ctx context.Context, e *space.Entry) error {
+func (q *Queue) discard(ctx context.Context, e *space.Entry) error {
+	return q.withNotice(ctx, e, q.takeDead(e))
+}
+
+func (q *Queue) revive(ctx context.Context, e *space.Entry) (err error) {
 	write := space.Op{Code: space.OpWrite, Mode: space.ModeInsert, Space: q.def.ID, Key: space.OriginalKey(e.Key), Kind: e.Kind, Value: e.Value}
 	if e.Kind == space.KindFields {
 		write.Value = jobstate.Strip(e.Value)
 	}
-	_, err := q.atomically(ctx, q.takeDead(e), write)
+	if jobstate.HasTimers(&q.def) {
+		if write.Value, err = jobstate.WithTimerDue(write.Value, q.g.Wall()); err != nil {
+			return err
+		}
+	}
+	err = q.withNotice(ctx, e, q.takeDead(e), write)
 	if errors.Is(err, grid.ErrExists) || errors.Is(err, grid.ErrClaimed) {
 		return &space.Error{
 			Code: space.CodeExists, Detail: fmt.Sprintf("queue %q has another job %q, so the dead one stays", q.def.Name, write.Key),
@@ -116,10 +127,8 @@ func (q *Queue) revive(ctx context.Context, e *space.Entry) error {
 }
 
 func (q *Queue) eachDead(ctx context.Context, do func(context.Context, *space.Entry) error) (Outcome, error) {
-	for _, other := range engine.Router(q.g).State().Spaces {
-		if q.def.DeadLetter != 0 && other.DeadLetter == q.def.DeadLetter && other.ID != q.def.ID {
-			return Outcome{}, invalid(fmt.Sprintf("queue %q shares its dead-letter space with another queue", q.def.Name), "nothing was changed; name the jobs by key")
-		}
+	if q.SharesDeadLetters() {
+		return Outcome{}, invalid(fmt.Sprintf("queue %q shares its dead-letter space with another queue", q.def.Name), "nothing was changed; name the jobs by key")
 	}
 	parts := q.parts(Selection{State: Dead})
 	if err := q.read(ctx, parts, nil); err != nil {
@@ -155,7 +164,11 @@ func (q *Queue) eachDeadIn(ctx context.Context, p space.PartitionID, count int, 
 			return o, err
 		}
 		for i := range page.Entries {
-			switch err := do(ctx, &page.Entries[i]); {
+			err := do(ctx, &page.Entries[i])
+			if errors.Is(err, grid.ErrConflict) && q.notices != 0 { // it may just have been announced
+				err = q.onDead(ctx, page.Entries[i].Key, do)
+			}
+			switch {
 			case err == nil:
 				o.Done++
 			case errors.Is(err, grid.ErrExists), errors.Is(err, grid.ErrConflict):

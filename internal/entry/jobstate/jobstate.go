@@ -36,6 +36,8 @@ type Failure struct {
 	Last     time.Time `json:"last,omitzero"`
 	// Retried says that the job had attempts left. In a dead job it means that a later attempt has no record.
 	Retried bool `json:"-"`
+	// Announced says that the job is dead, and that its [NoticeQueue] has been given the notice of that.
+	Announced bool `json:"-"`
 }
 
 // FailureOf returns the failure that is recorded in a value, or nil.
@@ -47,6 +49,7 @@ func FailureOf(value []byte) *Failure {
 	return &Failure{
 		Error: shorten(field[string](record, "error")), Attempts: int(field[int64](record, "attempts")),
 		First: timeField(record, "first"), Last: timeField(record, "last"), Retried: field[bool](record, "retried"),
+		Announced: field[bool](record, "announced"),
 	}
 }
 
@@ -104,6 +107,9 @@ func (f *Failure) Fields() map[string]any {
 	if f.Retried {
 		fields["retried"] = true
 	}
+	if f.Announced {
+		fields["announced"] = true
+	}
 	return fields
 }
 
@@ -140,7 +146,7 @@ func shorten(text string) string {
 }
 
 // field returns a field of a map, or the zero value if it is absent or has another type.
-func field[T string | int64 | bool | time.Time](value []byte, name string) (v T) {
+func field[T string | int64 | bool | time.Time | []byte](value []byte, name string) (v T) {
 	if b, ok := msgp.Field(value, name); ok {
 		if decoded, err := msgp.Decode(b); err == nil {
 			v, _ = decoded.(T)

@@ -31,7 +31,16 @@ func jobsDead(v *View, raise func(Alarm)) {
 
 func jobsOld(v *View, raise func(Alarm)) {
 	for _, q := range v.Queues {
-		if age := time.Duration(q.OldestSeconds * float64(time.Second)); age >= OldJob {
+		switch age := time.Duration(q.OldestSeconds * float64(time.Second)); {
+		case age < OldJob:
+		case q.Timers:
+			raise(Alarm{
+				Where:   "queue " + q.Name,
+				Says:    fmt.Sprintf("Queue %s has at least %s, and one is %s late.", q.Name, some(q.Ready, "due timer"), rough(age)),
+				Do:      "Start the unit on every member, or relieve the members. If the program no longer has these timers, drop the space. To see them:",
+				Command: v.command("jobs list " + shellWord(q.Name) + " --state ready"),
+			})
+		default:
 			raise(Alarm{
 				Where: "queue " + q.Name,
 				Says: fmt.Sprintf("Queue %s has %s and %d running, and one has been ready for at least %s.",

@@ -26,6 +26,8 @@ type Jobs struct {
 	OldestSeconds float64 `json:"oldest_seconds"`
 	// Failure is that of a recent dead job.
 	Failure *jobstate.Failure `json:"failure,omitempty"`
+	// Timers says that the jobs are timers, which are never claimed. Ready is then a lower bound.
+	Timers bool `json:"timers,omitempty"`
 }
 
 // Plus returns the jobs of two sets of partitions.
@@ -33,7 +35,7 @@ func (j Jobs) Plus(o Jobs) Jobs {
 	if j.Failure == nil || o.Failure != nil && o.Failure.Last.After(j.Failure.Last) {
 		j.Failure = o.Failure
 	}
-	return Jobs{j.Ready + o.Ready, j.Running + o.Running, j.Waiting + o.Waiting, j.Dead + o.Dead, max(j.OldestSeconds, o.OldestSeconds), j.Failure}
+	return Jobs{j.Ready + o.Ready, j.Running + o.Running, j.Waiting + o.Waiting, j.Dead + o.Dead, max(j.OldestSeconds, o.OldestSeconds), j.Failure, j.Timers || o.Timers}
 }
 
 // sumJobs fills in the queues and schedules from the content of all groups.

@@ -80,6 +80,11 @@ func faults() []Suite {
 			steps: runs(proof(chaos+"fencing", "", uncached+"-fencing.rounds=20")),
 		},
 		{
+			Name: "timers", About: "a million timers fire once each, 5,000 a second, while the leader is killed; prints how late they are",
+			Kind: Long, Quiet: true, Usual: 6 * minute,
+			steps: runs(proof(chaos+"timers", "", uncached+"-timers.count=1000000 -timers.rate=5000")),
+		},
+		{
 			Name: "takes", About: "take entries while leaders are killed, and check that each was returned once",
 			Kind: Long, Cores: OneCore, Usual: 4 * minute, Builds: binary,
 			steps: runs(sh("scripts/work takes $(ARGS)")),
