@@ -160,7 +160,7 @@ func lateness(t *testing.T, g *grid.Grid) (late []time.Duration) {
 	fired, err := grid.OpenSpace[firing](t.Context(), g, "fired")
 	check(t, err)
 	var wrong []string
-	for f, err := range fired.Query(t.Context(), nil, grid.QueryOptions{AllowScan: true}) {
+	for f, err := range fired.Query(t.Context(), nil) {
 		check(t, err)
 		if late = append(late, f.Late); f.Runs != 1 || f.Late < 0 {
 			wrong = append(wrong, fmt.Sprintf("%+v", f))
