@@ -6,6 +6,8 @@
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //     [Method.Route] and [Service.Route] add a route that calls the function with JSON.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
+//     [OnDead] gets those that die.
+//   - A [Timer] calls a method later. A transaction sets, moves or cancels it.
 //   - [Every] runs on a schedule, in one process at a time.
 //   - [Watch] receives the changes of a space, in one process at a time.
 //
