@@ -82,11 +82,11 @@ func existingEntries(ctx context.Context, g *grid.Grid) (entries, error) {
 }
 
 func (e entries) status(ctx context.Context, g *grid.Grid, set *settings) (Status, error) {
-	p, err := e.progress.Read(ctx, set.Key+progressSuffix)
+	stored, err := e.progress.Read(ctx, set.Key+progressSuffix)
 	if errors.Is(err, grid.ErrNotFound) {
-		p, err = newProgress("", 0), nil
+		stored.Front, err = newFront(), nil
 	}
-	limits := set.limits()
+	p, limits := stored.progress(), set.limits()
 	status := Status{
 		Unit: set.Unit, Room: set.Room, State: set.phase(&p, g.Wall()), Paused: set.Paused, Message: set.Message,
 		Waiting: p.waiting(), Admitted: p.admitted(), Rate: int64(p.usedRate(&limits)*60 + 0.5), LimitedBy: p.LimitedBy,
@@ -153,8 +153,8 @@ func Remove(ctx context.Context, g *grid.Grid, unit, name string, force bool) er
 		if err != nil || s.Room == "" {
 			return cmp.Or(err, error(grid.ErrNotFound))
 		}
-		p, err := e.progress.In(tx).Take(s.Key + progressSuffix)
-		switch {
+		stored, err := e.progress.In(tx).Take(s.Key + progressSuffix)
+		switch p := stored.progress(); {
 		case errors.Is(err, grid.ErrNotFound):
 			return nil
 		case err == nil && p.waiting() > 0 && !force:

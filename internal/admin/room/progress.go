@@ -21,25 +21,27 @@ const (
 	paceWindow = 10 * time.Second
 )
 
-// progress is the entry of a room that its processes write. Visitors have numbers from 0, and their positions are those
+// progress is the state of a room that its processes write. Visitors have numbers from 0, and their positions are those
 // numbers after the shuffles. Positions from Expired up to Serving are admitted.
 type progress struct {
-	Key string `grid:"key,key"`
+	counters
+	front
+}
+
+// counters are changed one by one, so that no writer conflicts with another.
+type counters struct {
 	// ID is random, so that the tickets of a removed room are void in a new one.
 	ID int64 `grid:"id"`
-
-	// Every process adds to these counters: the numbers drawn, the reports of congestion, and the writes of visitors from Rate.From on.
+	// Every process adds to the numbers drawn, the reports of congestion, and the writes of visitors from Rate.From on.
 	Drawn     int64 `grid:"drawn"`
 	Congested int64 `grid:"congested"`
 	Writes    int64 `grid:"writes"`
-
-	// Step counts the changes of Front, for a compare-and-swap that the counters do not disturb.
-	Step  int64 `grid:"step"`
-	Front `grid:"front,noinline"`
+	// Step counts the changes of the front, for a compare-and-swap.
+	Step int64 `grid:"step"`
 }
 
-// Front is what a step changes. It is exported so that it is stored.
-type Front struct {
+// front is what a step changes.
+type front struct {
 	Serving  int64     `grid:"serving"`
 	Expired  int64     `grid:"expired"`
 	Shuffles []shuffle `grid:"shuffles"`
@@ -79,8 +81,9 @@ type stepInput struct {
 	seed   int64
 }
 
-func newProgress(key string, id int64) progress {
-	return progress{Key: key, ID: id, Front: Front{Rate: rate{PerSecond: initialRate}, Credit: initialRate * burst.Seconds()}}
+// newFront returns that of a new room, whose token bucket is full.
+func newFront() front {
+	return front{Rate: rate{PerSecond: initialRate}, Credit: initialRate * burst.Seconds()}
 }
 
 func (p *progress) admitted() int64 { return min(p.Serving, p.Drawn) }

@@ -46,7 +46,7 @@ type simulation struct {
 }
 
 func newSimulation(l Limits, visitors int64) *simulation {
-	s := &simulation{newProgress("", 1), stepInput{limits: l, phase: Open, seed: 1}}
+	s := &simulation{progress{front: newFront()}, stepInput{limits: l, phase: Open, seed: 1}}
 	s.Drawn = visitors
 	return s
 }

@@ -22,6 +22,15 @@ const (
 	spentLease = 24 * time.Hour
 )
 
+// progressEntry is a progress as it is stored. One mutation replaces its front.
+type progressEntry struct {
+	Key string `grid:"key,key"`
+	counters
+	Front front `grid:"front"`
+}
+
+func (e *progressEntry) progress() progress { return progress{e.counters, e.Front} }
+
 // ticketEntry is a spent ticket, or the room's secret.
 type ticketEntry struct {
 	Key      string `grid:"key,key"`
@@ -41,14 +50,14 @@ func settingsKey(unit, name string) string { return unit + "/" + name }
 // entries are the two entries that each room has in access.RoomSpace.
 type entries struct {
 	settings *grid.Space[settings]
-	progress *grid.Space[progress]
+	progress *grid.Space[progressEntry]
 }
 
 func openEntries(ctx context.Context, g *grid.Grid) (e entries, err error) {
 	if e.settings, err = grid.OpenSpace[settings](ctx, g, access.RoomSpace); err != nil {
 		return e, err
 	}
-	e.progress, err = grid.OpenSpace[progress](ctx, g, access.RoomSpace)
+	e.progress, err = grid.OpenSpace[progressEntry](ctx, g, access.RoomSpace)
 	return e, err
 }
 
@@ -83,7 +92,8 @@ func openStore(ctx context.Context, g *grid.Grid, c *Config) (_ *store, err erro
 	if len(s.secret) != secretBytes {
 		return nil, fmt.Errorf("entry %s of space %s is malformed: delete it, which voids all tickets", secretKey, ticketSpace(c.Unit, c.Name))
 	}
-	if _, err := s.progress.Write(ctx, newProgress(s.key+progressSuffix, randomInt()), grid.IfAbsent()); err != nil && !errors.Is(err, grid.ErrExists) {
+	empty := progressEntry{Key: s.key + progressSuffix, counters: counters{ID: randomInt()}, Front: newFront()}
+	if _, err := s.progress.Write(ctx, empty, grid.IfAbsent()); err != nil && !errors.Is(err, grid.ErrExists) {
 		return nil, err
 	}
 	_, err = s.settings.Change(ctx, s.key, grid.OrCreate(), grid.Set("unit", c.Unit), grid.Set("room", c.Name), grid.Set("declared", c.Limits))
@@ -99,29 +109,24 @@ func randomInt() int64 {
 // count adds to the counters of the room, and returns its progress afterwards.
 func (s *store) count(ctx context.Context, drawn, writes int64, congested bool) (progress, error) {
 	if drawn+writes == 0 && !congested {
-		return s.progress.Read(ctx, s.key+progressSuffix)
+		e, err := s.progress.Read(ctx, s.key+progressSuffix)
+		return e.progress(), err
 	}
 	parts := []grid.ChangePart{grid.Add("drawn", drawn), grid.Add("writes", writes)}
 	if congested {
 		parts = append(parts, grid.Add("congested", 1))
 	}
 	changed, err := s.progress.Change(ctx, s.key+progressSuffix, parts...)
-	return changed.Value, err
+	return changed.Value.progress(), err
 }
 
 // advance makes one step. It returns grid.ErrUnmet if another process was faster.
 func (s *store) advance(ctx context.Context, set *settings, p *progress) (progress, error) {
-	wall := s.g.Wall()
-	in := stepInput{limits: set.limits(), phase: set.phase(p, wall), early: set.early(p, wall), seed: randomInt()}
-	clock, err := s.g.Clock(ctx, 0)
-	in.clock = time.Duration(clock)
-	if err == nil && in.limits.Active > 0 {
-		in.spent, err = s.tickets.Count(ctx, grid.Where("position >= ? and room = ?", p.Expired, p.ID))
-	}
+	in, err := s.stepInput(ctx, *set, p)
 	if err != nil {
 		return *p, err
 	}
-	next := step(*p, &in)
+	next := step(*p, in)
 	if !p.matters(&next) {
 		return *p, nil
 	}
@@ -129,6 +134,22 @@ func (s *store) advance(ctx context.Context, set *settings, p *progress) (progre
 	if next.Serving < p.Serving { // whoever has drawn one of these numbers meanwhile is admitted
 		unchanged = grid.If("id = ? and step = ? and drawn = ?", p.ID, p.Step, p.Drawn)
 	}
-	changed, err := s.progress.Change(ctx, p.Key, unchanged, grid.Set("step", next.Step), grid.Set("front", next.Front))
-	return changed.Value, err
+	changed, err := s.progress.Change(ctx, s.key+progressSuffix, unchanged, grid.Set("step", next.Step), grid.Set("front", next.front))
+	return changed.Value.progress(), err
+}
+
+func (s *store) stepInput(ctx context.Context, set settings, p *progress) (_ *stepInput, err error) {
+	var spent int64
+	if set.limits().Active > 0 {
+		if spent, err = s.tickets.Count(ctx, grid.Where("position >= ? and room = ?", p.Expired, p.ID)); err != nil {
+			return nil, err
+		}
+		// The sale that has freed a place may also have closed the room.
+		if set, err = s.settings.Read(ctx, s.key); err != nil {
+			return nil, err
+		}
+	}
+	clock, err := s.g.Clock(ctx, 0)
+	wall := s.g.Wall()
+	return &stepInput{limits: set.limits(), phase: set.phase(p, wall), early: set.early(p, wall), clock: time.Duration(clock), spent: spent, seed: randomInt()}, err
 }

@@ -80,6 +80,11 @@ func faults() []Suite {
 			steps: runs(proof(chaos+"fencing", "", uncached+"-fencing.rounds=20")),
 		},
 		{
+			Name: "crowd", About: "100,000 visitors queue for 5,000 seats, while a worker and the leader are killed",
+			Kind: Long, Quiet: true, Usual: 2 * minute,
+			steps: runs(proof(chaos+"crowd", "", uncached+"-crowd.visitors=100000 -crowd.seats=5000 -crowd.arrive=10s")),
+		},
+		{
 			Name: "timers", About: "a million timers fire once each, 5,000 a second, while the leader is killed; prints how late they are",
 			Kind: Long, Quiet: true, Usual: 6 * minute,
 			steps: runs(proof(chaos+"timers", "", uncached+"-timers.count=1000000 -timers.rate=5000")),

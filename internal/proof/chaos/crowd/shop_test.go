@@ -1,0 +1,72 @@
+//go:build proof
+
+package crowd
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/member"
+	"github.com/spacegrid/spacegrid/processingunit"
+)
+
+// asShop is the argument with which the test's program is a member or a worker.
+const asShop = "shop"
+
+type show struct {
+	Name string `grid:"name,key"`
+	Left int    `grid:"left"`
+}
+
+type sale struct {
+	Buyer int `grid:"buyer,key"`
+	Seat  int `grid:"seat"`
+}
+
+type order struct {
+	Show   string `grid:"show,key"`
+	Buyer  int    `grid:"buyer"`
+	Ticket string `grid:"ticket"`
+}
+
+var (
+	buy        = processingunit.Method[order, sale]{Unit: "shop", Name: "buy"}
+	errSoldOut = processingunit.Refusal("sold-out")
+)
+
+// newShop has a room with the default settings.
+func newShop() *processingunit.Unit {
+	u := processingunit.NewWith("shop", processingunit.Config{MethodsOnWorkers: true})
+	shows, sales := processingunit.Space[show](u, "shows"), processingunit.Space[sale](u, "sales")
+	room := processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{})
+	buy.Handle(u, func(_ context.Context, tx *grid.Tx, o order) (sale, error) {
+		s, err := shows.In(tx).Change(o.Show, grid.Add("left", -1).Min(0))
+		if errors.Is(err, grid.ErrRange) {
+			return sale{}, errSoldOut
+		} else if err == nil && s.Left == 0 {
+			err = room.Close(tx, "Sold out.")
+		}
+		sold := sale{o.Buyer, s.Left}
+		return sold, errors.Join(err, room.Spend(tx, o.Ticket), sales.In(tx).Write(sold))
+	})
+	buy.Route(u, "POST /buy", func(r *http.Request, o *order) (string, error) {
+		o.Ticket = room.Ticket(r)
+		return "", nil
+	})
+	u.HTTP("GET /{$}", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	return u
+}
+
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == asShop {
+		os.Args = slices.Delete(os.Args, 1, 2)
+		member.Main(newShop())
+		return
+	}
+	m.Run()
+}
