@@ -69,7 +69,7 @@ func TestCrowd(t *testing.T) {
 	defer cancel()
 	for i := range crowd {
 		crowd[i] = &visitor{id: i}
-		backoff.Pause(ctx, time.Until(began.Add(*arrive*time.Duration(i)/time.Duration(len(crowd)))))
+		<-time.After(time.Until(began.Add(*arrive * time.Duration(i) / time.Duration(len(crowd)))))
 		visiting.Go(func() { crowd[i].visit(ctx, s.balancer, soldOut) })
 		switch i {
 		case len(crowd) / 3:
