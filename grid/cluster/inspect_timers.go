@@ -9,7 +9,7 @@ import (
 )
 
 // maxReadyTimers limits the due timers that a sample counts in a partition, because it delays the group's commands.
-const maxReadyTimers = 256
+const maxReadyTimers = 32
 
 // splitTimers corrects the counts of a queue of timers, whose entries are all visible. Only those that are due are ready.
 func splitTimers(jobs *overview.Jobs, p *space.Partition, id space.ID, now time.Time) {

@@ -123,7 +123,10 @@ func TestTimersOverAFailover(t *testing.T) {
 }
 
 func startMembers(t *testing.T) (*lab.Lab, *grid.Grid) {
-	l, err := lab.Open(t.Context(), lab.Config{Folder: t.TempDir(), Command: []string{asMember}, Members: 3, Groups: *groups, DiskBytes: -1})
+	l, err := lab.Open(t.Context(), lab.Config{
+		Folder: t.TempDir(), Command: []string{asMember}, Members: 3, Groups: *groups, DiskBytes: -1,
+		Flags: []string{"--clock="}, // the lab's clock reads a file at every use
+	})
 	check(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
