@@ -32,13 +32,21 @@ const (
 // Table is the routes of one unit. It implements dispatch.Routes.
 type Table struct {
 	handlers map[string]http.Handler
+	gates    map[string]Gate
+	writers  map[string]ErrorWriter
 	hosted   *dispatch.Hosted
 	entry    http.ServeMux // dispatches the requests of this process's clients
 	local    http.ServeMux // runs forwarded requests
 }
 
-// NewTable returns the table of some handlers, by pattern of http.ServeMux.
-func NewTable(handlers map[string]http.Handler) *Table { return &Table{handlers: handlers} }
+// Gate decides whether a request is dispatched, in the process to which the client is connected. If not, it has answered
+// the request, which then takes no run and is never forwarded.
+type Gate func(http.ResponseWriter, *http.Request) (admitted bool)
+
+// NewTable returns the table of some handlers and the gates that some of them have, by pattern of http.ServeMux.
+func NewTable(handlers map[string]http.Handler, gates map[string]Gate) *Table {
+	return &Table{handlers: handlers, gates: gates}
+}
 
 // Bind implements dispatch.Routes.
 func (t *Table) Bind(h *dispatch.Hosted) (patterns []string) {
@@ -79,7 +87,8 @@ type exchange struct {
 	w       http.ResponseWriter
 	r       *http.Request
 	handler http.Handler
-	begun   bool // the status has been written
+	errors  ErrorWriter // nil for plain text
+	begun   bool        // the status has been written
 
 	deadlines *deadlineWriter // nil if the server has none, or its own
 	stream    *streamWriter   // nil unless the request asks for a stream
@@ -87,32 +96,35 @@ type exchange struct {
 
 // route returns the handler that dispatches the requests for a pattern.
 func (t *Table) route(pattern string) http.Handler {
-	handler := t.handlers[pattern]
+	handler, gate := t.handlers[pattern], t.gates[pattern]
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, span := porttrace.Start(r, pattern, true)
 		defer span.End()
 		w = span.Observe(w)
-		x, stream := &exchange{w: w, r: r, handler: handler}, asksForStream(r)
+		x, stream := &exchange{w: w, r: r, handler: handler, errors: t.writers[pattern]}, AsksForStream(r)
 		c := dispatch.RouteCall{Pattern: pattern, ID: r.Header.Get("Idempotency-Key"), Pinned: !t.hosted.Forwards() || stream || !hasSmallBody(r), Exchange: x}
 		if x.deadlines = newDeadlineWriter(w, r); x.deadlines != nil {
 			x.w = x.deadlines
 			defer x.deadlines.end()
 		}
+		if gate != nil && !gate(x.w, r) {
+			return
+		}
 		if len(c.ID) > dispatch.MaxIDBytes {
-			http.Error(w, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes), http.StatusBadRequest)
+			x.fail(w, http.StatusBadRequest, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes))
 			return
 		}
 		if !c.Pinned && r.ContentLength > 0 {
 			var err error
 			if c.Body, err = readBody(x.w, r); err != nil {
-				http.Error(w, "the body of the request is incomplete", http.StatusBadRequest)
+				x.fail(w, http.StatusBadRequest, "the body of the request is incomplete")
 				return
 			}
 		}
 		if stream {
 			if c.Stream = t.hosted.OpenStream(); c.Stream == nil {
 				w.Header().Set("Retry-After", "1")
-				http.Error(w, "this instance has as many open streams as it takes, and the request was not run", http.StatusServiceUnavailable)
+				x.fail(w, http.StatusServiceUnavailable, "this instance has as many open streams as it takes, and the request was not run")
 				return
 			}
 			x.stream = &streamWriter{ResponseWriter: x.w, stream: c.Stream}
@@ -218,9 +230,9 @@ func (x *exchange) finish(r dispatch.Reply) {
 		panic(http.ErrAbortHandler) // break the connection, so that the client cannot take a part for the whole
 	case r.Status == dispatch.Unavailable:
 		x.w.Header().Set("Retry-After", "1")
-		http.Error(x.w, "the service is overloaded or stopping, and the request was not run", http.StatusServiceUnavailable)
+		x.fail(x.w, http.StatusServiceUnavailable, "the service is overloaded or stopping, and the request was not run")
 	default:
-		http.Error(x.w, "an instance failed during the request, which may have taken effect", http.StatusBadGateway)
+		x.fail(x.w, http.StatusBadGateway, "an instance failed during the request, which may have taken effect")
 	}
 }
 
@@ -282,6 +294,9 @@ func parseHeader(p *wire.Parser, into http.Header) {
 		var values []string
 		for m := p.Uvarint(); m > 0 && p.Err() == nil; m-- {
 			values = append(values, p.String(maxText))
+		}
+		if name == "Set-Cookie" { // a gate may have set one
+			values = append(into[name], values...)
 		}
 		into[name] = values
 	}
