@@ -91,11 +91,11 @@ func onSale(t *testing.T, shop, bank string, faults rigtest.Faults, expected str
 			t.Logf("%d jobs are left, such as %v", len(left), left[:min(len(left), 5)])
 		}
 	}()
-	rigtest.Await(t, "all jobs are done", func() bool {
-		left = append(rigtest.Entries[map[string]any](r, "holds"), rigtest.Entries[map[string]any](r, "payments")...)
+	rigtest.Await(t, "all timers and jobs are done", func() bool {
+		left = append(rigtest.Entries[map[string]any](r, "tickets.release-timers"), rigtest.Entries[map[string]any](r, "payments")...)
 		return len(left) == 0
 	})
-	for _, o := range append(rigtest.Entries[order](r, "holds-dead"), rigtest.Entries[order](r, "payments-dead")...) {
+	for _, o := range append(rigtest.Entries[map[string]any](r, "tickets.release-timers-dead"), rigtest.Entries[map[string]any](r, "payments-dead")...) {
 		r.Wrong("dead letter", o)
 	}
 	sold, booked := soldSeats(t, r), readBooks(t, books)

@@ -81,7 +81,7 @@ func scheduleLate(t *testing.T) trouble {
 }
 
 // The ticket shop's bank is down until its payments are dead. The console and doctor name the queue and the
-// error, one click retries the payments, and then the bank's books and the tickets agree.
+// error, and one click retries the payments. Their deaths have freed the seats, so each is charged and refunded once.
 func TestConsoleRetriesDeadJobs(t *testing.T) {
 	const orders = 12
 	all := figures(t)
@@ -101,6 +101,7 @@ func TestConsoleRetriesDeadJobs(t *testing.T) {
 	for range orders {
 		s.run(`spacegrid call tickets buy gala "$(spacegrid call tickets hold gala '{"show":"gala"}')"`)
 	}
+	s.run(`spacegrid call tickets hold gala '{"show":"gala"}'`) // its timer waits
 	s.await(time.Minute, func() error {
 		return errorOf(s.shell("spacegrid query payments-dead --addr " + s.Member(0).Addr() + " | grep -q gala"))
 	})
@@ -116,9 +117,8 @@ func TestConsoleRetriesDeadJobs(t *testing.T) {
 	s.await(time.Minute, func() error { return errorOf(s.shell("curl -s http://" + bank)) })
 	s.browse("jobs.js", all)
 
-	books, tickets := s.run("cat bank.jsonl"), s.run("spacegrid query tickets -o json")
-	if strings.Count(books, `"charge"`) != orders || strings.Contains(books, "refund") || strings.Count(tickets, `"key"`) != orders {
-		t.Errorf("the books are\n%s\nand the tickets\n%s", books, tickets)
+	books, seats := s.run("cat bank.jsonl"), s.run("spacegrid query seats --limit 100 -o json")
+	if strings.Count(books, `"what":"charge"`) != orders || strings.Count(books, `"what":"refund"`) != orders || strings.Count(seats, `"free"`) != 99 {
+		t.Errorf("the books are\n%s\nand the seats\n%s", books, seats)
 	}
-	s.run(`for order in $(sed 's/.*"order":"\(.*\)".*/\1/' bank.jsonl); do spacegrid read tickets $order; done`)
 }

@@ -20,7 +20,7 @@ await drive(CONSOLE, async ({ page, open, audit, shoot }) => {
 
   await page.click('[aria-label=Schedules] button:text-is("Run now")');
   await page.waitForSelector('[aria-label=Schedules] td:nth-child(3):has-text(":")');
-  await page.click('[aria-label=Queues] a:text-is("holds")');
+  await page.click('[aria-label=Queues] a:text-is("tickets.release-timers")');
   await page.waitForSelector('[aria-label=Jobs] button:text-is("Run now")');
   await shoot('schedules');
 
