@@ -220,7 +220,9 @@ func TestTimersAtAnyDistance(t *testing.T) {
 
 // A cold start and a restore bring back the timers that had not fired. Those that fell due meanwhile fire at once.
 func TestTimersSurviveAColdStartAndARestore(t *testing.T) {
-	ctx, now, first, restored, backup := t.Context(), time.Now(), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "copy")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	now, first, restored, backup := time.Now(), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	// run starts a member whose clock is some hours ahead, and closes it once the timers that are due have fired.
 	run := func(dir string, hours time.Duration, want map[string]int, then func(*grid.Grid)) {
 		g := must(grid.Open(ctx, grid.Config{Name: "m1", Dir: dir, Partitions: 2, Wall: func() time.Time { return time.Now().Add(hours * time.Hour) }}))
@@ -385,7 +387,7 @@ func TestABurstOfTimers(t *testing.T) {
 			time.Sleep(time.Microsecond)
 			return nil
 		}}.build(t)
-		g, at := c.Member(0), time.Now().Add(time.Second)
+		g, at := c.Member(0), time.Now().Add(1100*time.Millisecond) // between two passes
 		wantError(t, u.Deploy(t.Context(), g), nil)
 		together(5, func(part int) {
 			wantError(t, g.Transact(t.Context(), func(tx *grid.Tx) (err error) {
@@ -395,7 +397,7 @@ func TestABurstOfTimers(t *testing.T) {
 				return err
 			}), nil)
 		})
-		time.Sleep(time.Until(at) + 200*time.Millisecond)
+		time.Sleep(time.Until(at) + 50*time.Millisecond)
 		total := 0
 		for _, fired := range effects(t, g) {
 			total += fired
