@@ -86,12 +86,29 @@ func (u *Unit) addTypedRoute(pattern string, rt *jsonroute.Route, err error) {
 	}
 }
 
+// withOriginGates checks the origin of a typed route's request before its waiting room does anything, so that a page of an
+// allowed origin can read its place, and one of any other takes none. A preflight request has no ticket, and never waits.
+func withOriginGates(routes []route, gates map[string]httproute.Gate) map[string]httproute.Gate {
+	for _, rt := range routes {
+		switch handler := rt.handler.(type) {
+		case *jsonroute.Route:
+			room := gates[rt.pattern]
+			gates[rt.pattern] = func(w http.ResponseWriter, r *http.Request) bool {
+				return handler.Admit(w, r) && (room == nil || room(w, r))
+			}
+		case jsonroute.Preflight:
+			delete(gates, rt.pattern)
+		}
+	}
+	return gates
+}
+
 // errorWriters lets the typed routes answer in JSON also when they are not run.
 func errorWriters(routes []route) map[string]httproute.ErrorWriter {
 	writers := map[string]httproute.ErrorWriter{}
 	for _, rt := range routes {
-		if typed, ok := rt.handler.(*jsonroute.Route); ok {
-			writers[rt.pattern] = typed.WriteError
+		if _, ok := rt.handler.(*jsonroute.Route); ok {
+			writers[rt.pattern] = jsonroute.WriteError
 		}
 	}
 	return writers

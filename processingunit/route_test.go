@@ -300,6 +300,23 @@ func TestAllowOrigins(t *testing.T) {
 	})
 }
 
+// A preflight request passes a waiting room, a page of an allowed origin can read its place, and another takes none.
+func TestAllowOriginsBeforeARoom(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const allowed = "https://shop.example"
+		u := charity(processingunit.Config{}, allowed)
+		processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{Opens: time.Now().Add(time.Hour)})
+		c.Deploy(func() *processingunit.Unit { return u })
+		if w := callRoute(t.Context(), u, "OPTIONS /gifts", "Origin", allowed); w.Code != http.StatusNoContent {
+			t.Errorf("the preflight: %d %s", w.Code, w.Body)
+		}
+		if w := callRoute(t.Context(), u, "POST /gifts", "Origin", allowed); w.Code != http.StatusTooManyRequests || w.Header().Get("Access-Control-Allow-Origin") != allowed {
+			t.Errorf("the request: %d %v", w.Code, w.Header())
+		}
+		wantAnswer(t, callRoute(t.Context(), u, "POST /gifts", "Origin", "https://other.example"), "403 cross-origin none")
+	})
+}
+
 // With only its WorkerRules, a worker serves the method and the service of another unit. A key means the same there and
 // on a member.
 func TestTypedRouteOnAWorker(t *testing.T) {

@@ -31,11 +31,15 @@ func newOriginPolicy(allowed []string) (*originPolicy, error) {
 	return o, nil
 }
 
-func (o *originPolicy) check(r *http.Request) *problem {
-	if o.protection.Check(r) != nil {
-		return foreignOrigin()
+// Admit is the route's httproute.Gate. It refuses a write from a foreign origin, and adds the headers of CORS to whatever
+// answers one that is allowed.
+func (rt *Route) Admit(w http.ResponseWriter, r *http.Request) bool {
+	rt.origins.allow(w.Header(), r)
+	if rt.origins.protection.Check(r) != nil {
+		writeProblem(w, foreignOrigin())
+		return false
 	}
-	return nil
+	return true
 }
 
 // allow lets a page of an allowed origin read the response, and reports whether the request is from one.
@@ -54,18 +58,22 @@ func (o *originPolicy) allow(h http.Header, r *http.Request) bool {
 	return true
 }
 
-// Preflight returns the pattern and the handler of the route's CORS preflight requests. Routes with the same path and
-// origins can share them.
-func (rt *Route) Preflight() (string, http.Handler) {
-	return rt.pattern.preflight, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h := w.Header()
-		if !rt.origins.allow(h, r) {
-			rt.writeProblem(w, r, foreignOrigin())
-			return
-		}
-		h["Access-Control-Allow-Methods"] = r.Header.Values("Access-Control-Request-Method")
-		h["Access-Control-Allow-Headers"] = r.Header.Values("Access-Control-Request-Headers")
-		h.Set("Access-Control-Max-Age", preflightSeconds)
-		w.WriteHeader(http.StatusNoContent)
-	})
+// Preflight is the http.Handler of CORS preflight requests.
+type Preflight struct{ origins *originPolicy }
+
+// Preflight returns the pattern and the handler of the route's preflight requests. Routes with the same path and origins
+// can share them.
+func (rt *Route) Preflight() (string, Preflight) { return rt.pattern.preflight, Preflight{rt.origins} }
+
+// ServeHTTP implements http.Handler.
+func (p Preflight) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	if !p.origins.allow(h, r) {
+		writeProblem(w, foreignOrigin())
+		return
+	}
+	h["Access-Control-Allow-Methods"] = r.Header.Values("Access-Control-Request-Method")
+	h["Access-Control-Allow-Headers"] = r.Header.Values("Access-Control-Request-Headers")
+	h.Set("Access-Control-Max-Age", preflightSeconds)
+	w.WriteHeader(http.StatusNoContent)
 }

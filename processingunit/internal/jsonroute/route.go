@@ -103,23 +103,20 @@ func call[Request, Response any](ctx context.Context, f Function[Request, Respon
 	return f.CallOnce(ctx, id, request)
 }
 
-// ServeHTTP implements http.Handler.
+// ServeHTTP serves a request that [Route.Admit] has let through, in this process or another.
 func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, p := rt.respond(w, r)
 	if p == nil {
-		rt.write(w, r, http.StatusOK, body)
+		write(w, http.StatusOK, body)
 		return
 	}
 	if p.cause != nil {
 		rt.config.Report(w, p.cause)
 	}
-	rt.writeProblem(w, r, p)
+	writeProblem(w, p)
 }
 
 func (rt *Route) respond(w http.ResponseWriter, r *http.Request) ([]byte, *problem) {
-	if p := rt.origins.check(r); p != nil {
-		return nil, p
-	}
 	response, p := rt.run(w, r)
 	if p != nil {
 		return nil, p
@@ -131,8 +128,8 @@ func (rt *Route) respond(w http.ResponseWriter, r *http.Request) ([]byte, *probl
 	return body, nil
 }
 
-// WriteError is the route's httproute.ErrorWriter.
-func (rt *Route) WriteError(w http.ResponseWriter, r *http.Request, status int, text string) {
+// WriteError is every route's httproute.ErrorWriter.
+func WriteError(w http.ResponseWriter, r *http.Request, status int, text string) {
 	p := malformed("", text)
 	switch status {
 	case http.StatusServiceUnavailable:
@@ -141,20 +138,19 @@ func (rt *Route) WriteError(w http.ResponseWriter, r *http.Request, status int, 
 		p = indeterminate(r.Header.Get(keyHeader) != "", nil)
 	}
 	p.status = status
-	rt.writeProblem(w, r, p)
+	writeProblem(w, p)
 }
 
-func (rt *Route) writeProblem(w http.ResponseWriter, r *http.Request, p *problem) {
+func writeProblem(w http.ResponseWriter, p *problem) {
 	if p.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 	}
-	rt.write(w, r, p.status, p.json())
+	write(w, p.status, p.json())
 }
 
-func (rt *Route) write(w http.ResponseWriter, r *http.Request, status int, body []byte) {
+func write(w http.ResponseWriter, status int, body []byte) {
 	body = append(body, '\n')
 	h := w.Header()
-	rt.origins.allow(h, r)
 	h["Content-Type"] = []string{typeJSON}
 	h["Content-Length"] = []string{strconv.Itoa(len(body))}
 	h["Cache-Control"] = []string{"no-store"}
