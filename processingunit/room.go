@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -145,17 +146,20 @@ func (r *Room) checkRoutes(parts *instanceParts) error {
 	return nil
 }
 
-// guard puts the routes behind their rooms, and returns the checks for the process at which a request enters.
-func guard(rooms []*Room, routes map[string]http.Handler) map[string]httproute.Gate {
+// guard puts the handlers of routes behind their rooms, and returns the checks for the process at which a request enters.
+func guard(parts *instanceParts, handlers map[string]http.Handler) map[string]httproute.Gate {
 	gates := map[string]httproute.Gate{}
-	for pattern, handler := range routes {
-		i := slices.IndexFunc(rooms, func(r *Room) bool { return slices.Contains(r.routes, pattern) })
+	for _, rt := range parts.routes {
+		i := slices.IndexFunc(parts.rooms, func(r *Room) bool { return slices.Contains(r.routes, rt.pattern) })
 		if i < 0 {
-			i = slices.IndexFunc(rooms, func(r *Room) bool { return len(r.routes) == 0 })
+			i = slices.IndexFunc(parts.rooms, func(r *Room) bool { return len(r.routes) == 0 })
 		}
-		if i >= 0 {
-			routes[pattern], gates[pattern] = rooms[i].room.Observe(handler), rooms[i].room.Admit
+		// A CORS preflight request has no cookies.
+		if i < 0 || strings.HasPrefix(rt.pattern, http.MethodOptions) {
+			continue
 		}
+		guarding := parts.rooms[i].room
+		handlers[rt.pattern], gates[rt.pattern] = guarding.Observe(handlers[rt.pattern]), guarding.Admit
 	}
 	return gates
 }

@@ -317,6 +317,35 @@ func TestAllowOriginsBeforeARoom(t *testing.T) {
 	})
 }
 
+// A response that a worker has made has each header of CORS once, since a browser refuses two.
+func TestAllowOriginsOfAForwardedRequest(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const allowed = "https://shop.example"
+		front := func(name string) *processingunit.Unit {
+			u := processingunit.New("front")
+			u.AllowOrigins(allowed)
+			processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{})
+			showGift.Route(u, "POST /{fund}", func(_ *http.Request, g *gift) (string, error) {
+				g.Donor = name
+				return "", nil
+			})
+			return u
+		}
+		deployCharity(c, processingunit.Config{})
+		onMember, onWorker := front("member"), front("worker")
+		must(0, errors.Join(onMember.Deploy(t.Context(), c.Member(0)), onWorker.DeployWorkers(t.Context(), c.Dial())))
+		defer onWorker.Drain()
+		var w *httptest.ResponseRecorder
+		c.Await("the worker answers", func() bool {
+			w = callRoute(t.Context(), onMember, "POST /a", "Origin", allowed)
+			return strings.Contains(w.Body.String(), "worker")
+		})
+		if h := w.Header(); len(h["Access-Control-Allow-Origin"]) != 1 || len(h["Content-Type"]) != 1 {
+			t.Errorf("the header is %v", h)
+		}
+	})
+}
+
 // With only its WorkerRules, a worker serves the method and the service of another unit. A key means the same there and
 // on a member.
 func TestTypedRouteOnAWorker(t *testing.T) {

@@ -51,8 +51,9 @@ func (v *visit) give(t *ticket, text string) {
 
 // answerJSON is the body of a response that does not admit. Its first fields are those of a typed route's errors.
 type answerJSON struct {
-	Refusal     string `json:"refusal,omitempty"`
+	Refusal     string `json:"refusal"`
 	Error       string `json:"error"`
+	Effect      string `json:"effect"`
 	State       string `json:"state,omitempty"`
 	Position    int64  `json:"position,omitempty"`
 	WaitSeconds int64  `json:"wait_seconds,omitempty"`
@@ -70,7 +71,7 @@ func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
 	switch asPage := v.begin(status, retry); {
 	case !asPage:
 		_ = json.NewEncoder(v.w).Encode(answerJSON{ // the client has left if it fails
-			Refusal: refusal, Error: title + " " + text, State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
+			Refusal: refusal, Error: title + " " + text, Effect: "none", State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
 			Replaced: p.Replaced, Ticket: ticket,
 		})
 	case v.room.config.Page != nil:
@@ -86,7 +87,7 @@ func (v *visit) refuse(status int, refusal, text string, retry time.Duration) {
 		v.writePage(http.StatusText(status), text, retry > 0)
 		return
 	}
-	_ = json.NewEncoder(v.w).Encode(answerJSON{Refusal: refusal, Error: text}) // the client has left if it fails
+	_ = json.NewEncoder(v.w).Encode(answerJSON{Refusal: refusal, Error: text, Effect: "none"}) // the client has left if it fails
 }
 
 // begin sends the header of a response, and reports whether a page must follow, or else JSON.

@@ -58,22 +58,18 @@ func (o *originPolicy) allow(h http.Header, r *http.Request) bool {
 	return true
 }
 
-// Preflight is the http.Handler of CORS preflight requests.
-type Preflight struct{ origins *originPolicy }
-
-// Preflight returns the pattern and the handler of the route's preflight requests. Routes with the same path and origins
-// can share them.
-func (rt *Route) Preflight() (string, Preflight) { return rt.pattern.preflight, Preflight{rt.origins} }
-
-// ServeHTTP implements http.Handler.
-func (p Preflight) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
-	if !p.origins.allow(h, r) {
-		writeProblem(w, foreignOrigin())
-		return
-	}
-	h["Access-Control-Allow-Methods"] = r.Header.Values("Access-Control-Request-Method")
-	h["Access-Control-Allow-Headers"] = r.Header.Values("Access-Control-Request-Headers")
-	h.Set("Access-Control-Max-Age", preflightSeconds)
-	w.WriteHeader(http.StatusNoContent)
+// Preflight returns the pattern and the handler of the route's CORS preflight requests. Routes with the same path and
+// origins can share them.
+func (rt *Route) Preflight() (string, http.Handler) {
+	return rt.pattern.preflight, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		if !rt.origins.allow(h, r) {
+			writeProblem(w, foreignOrigin())
+			return
+		}
+		h["Access-Control-Allow-Methods"] = r.Header.Values("Access-Control-Request-Method")
+		h["Access-Control-Allow-Headers"] = r.Header.Values("Access-Control-Request-Headers")
+		h.Set("Access-Control-Max-Age", preflightSeconds)
+		w.WriteHeader(http.StatusNoContent)
+	})
 }

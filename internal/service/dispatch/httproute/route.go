@@ -295,7 +295,10 @@ func parseHeader(p *wire.Parser, into http.Header) {
 		for m := p.Uvarint(); m > 0 && p.Err() == nil; m-- {
 			values = append(values, p.String(maxText))
 		}
-		into[name] = append(into[name], values...) // a gate may have set a cookie
+		if name == "Set-Cookie" { // a gate may have set one
+			values = append(into[name], values...)
+		}
+		into[name] = values
 	}
 }
 
