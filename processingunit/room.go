@@ -15,7 +15,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
-	"github.com/spacegrid/spacegrid/processingunit/internal/jsonroute"
 )
 
 // The refusals of [Room.Spend], with the codes "ticket-spent" and "ticket-invalid".
@@ -161,12 +160,6 @@ func guard(parts *instanceParts, handlers map[string]http.Handler) map[string]ht
 		}
 		guarding := parts.rooms[i].room
 		handlers[rt.pattern], gates[rt.pattern] = guarding.Observe(handlers[rt.pattern]), guarding.Admit
-		if typed, ok := rt.handler.(*jsonroute.Route); ok {
-			gates[rt.pattern] = func(w http.ResponseWriter, r *http.Request) bool {
-				typed.AllowOrigin(w.Header(), r)
-				return guarding.Admit(w, r)
-			}
-		}
 	}
 	return gates
 }

@@ -300,6 +300,52 @@ func TestAllowOrigins(t *testing.T) {
 	})
 }
 
+// A preflight request passes a waiting room, a page of an allowed origin can read its place, and another takes none.
+func TestAllowOriginsBeforeARoom(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const allowed = "https://shop.example"
+		u := charity(processingunit.Config{}, allowed)
+		processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{Opens: time.Now().Add(time.Hour)})
+		c.Deploy(func() *processingunit.Unit { return u })
+		if w := callRoute(t.Context(), u, "OPTIONS /gifts", "Origin", allowed); w.Code != http.StatusNoContent {
+			t.Errorf("the preflight: %d %s", w.Code, w.Body)
+		}
+		if w := callRoute(t.Context(), u, "POST /gifts", "Origin", allowed); w.Code != http.StatusTooManyRequests || w.Header().Get("Access-Control-Allow-Origin") != allowed {
+			t.Errorf("the request: %d %v", w.Code, w.Header())
+		}
+		wantAnswer(t, callRoute(t.Context(), u, "POST /gifts", "Origin", "https://other.example"), "403 cross-origin none")
+	})
+}
+
+// A response that a worker has made has each header of CORS once, since a browser refuses two.
+func TestAllowOriginsOfAForwardedRequest(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const allowed = "https://shop.example"
+		front := func(name string) *processingunit.Unit {
+			u := processingunit.New("front")
+			u.AllowOrigins(allowed)
+			processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{})
+			showGift.Route(u, "POST /{fund}", func(_ *http.Request, g *gift) (string, error) {
+				g.Donor = name
+				return "", nil
+			})
+			return u
+		}
+		deployCharity(c, processingunit.Config{})
+		onMember, onWorker := front("member"), front("worker")
+		must(0, errors.Join(onMember.Deploy(t.Context(), c.Member(0)), onWorker.DeployWorkers(t.Context(), c.Dial())))
+		defer onWorker.Drain()
+		var w *httptest.ResponseRecorder
+		c.Await("the worker answers", func() bool {
+			w = callRoute(t.Context(), onMember, "POST /a", "Origin", allowed)
+			return strings.Contains(w.Body.String(), "worker")
+		})
+		if h := w.Header(); len(h["Access-Control-Allow-Origin"]) != 1 || len(h["Content-Type"]) != 1 {
+			t.Errorf("the header is %v", h)
+		}
+	})
+}
+
 // With only its WorkerRules, a worker serves the method and the service of another unit. A key means the same there and
 // on a member.
 func TestTypedRouteOnAWorker(t *testing.T) {
