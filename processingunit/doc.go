@@ -5,6 +5,7 @@
 //     on a member, and with Config.MethodsOnWorkers also on workers.
 //   - A [Service] or a route of [Unit.HTTP] handles a request on any instance, member or worker.
 //     [Method.Route] and [Service.Route] add a route that calls the function with JSON.
+//     A [WaitingRoom] lets visitors queue for routes.
 //   - [Claim] consumes a space as a job queue. Each entry is a [Job], optionally a saga of [Steps].
 //     [OnDead] gets those that die.
 //   - A [Timer] calls a method later. A transaction sets, moves or cancels it.

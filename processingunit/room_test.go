@@ -328,6 +328,31 @@ func TestRoomAnswersWithoutTheGrid(t *testing.T) {
 	})
 }
 
+// The printed rules are enough for a worker that is the first to have the room. An operator changes it, but cannot sign tickets.
+func TestRoomInASecuredGrid(t *testing.T) {
+	runSecured(t, 1, func(t *testing.T, c *gridtest.Cluster, login func(user, rules string) *grid.Grid) {
+		ctx, o := t.Context(), processingunit.RoomOptions{Active: 1}
+		u, ann, bob := newBoxOffice(o), newVisitor(0), newVisitor(1)
+		must(0, u.DeployWorkers(ctx, login("worker", strings.Join(must(u.WorkerRules()), " "))))
+		c.Deploy(func() *processingunit.Unit { return newBoxOffice(o) })
+		ann.expect(t, u, "GET /", admitted)
+		bob.expect(t, u, "GET /", "429 waiting 1")
+		ann.expect(t, u, "POST /buy", admitted)
+		time.Sleep(time.Second)
+		bob.expect(t, u, "GET /", admitted)
+
+		operator, monitor := login("operator", "operate"), login("monitor", "monitor")
+		setRoom(t, operator, room.Change{Paused: new(true)})
+		if rooms := must(room.List(ctx, monitor)); len(rooms) != 1 || rooms[0].State != room.Paused {
+			t.Errorf("%+v", rooms)
+		}
+		wantError(t, errorOf(room.Set(ctx, monitor, "box", "sale", &room.Change{Paused: new(false)})), grid.ErrDenied)
+		if own, others := visibleKeys(ctx, c.Member(0), "spacegrid.tickets.box.sale"), visibleKeys(ctx, operator, "spacegrid.tickets.box.sale"); len(own) != 2 || len(others) > 0 {
+			t.Errorf("a member sees %q, and an operator %q", own, others)
+		}
+	})
+}
+
 // A misspelt pattern would leave a route unguarded, so it fails the deployment.
 func TestRoomNeedsItsRoutes(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {

@@ -88,15 +88,16 @@ func TestCrowd(t *testing.T) {
 		}
 		return err
 	}))
-	figures := map[string]any{"visitors": *visitors, "seats": *seats, "sold_out_after_s": time.Since(began).Round(time.Millisecond).Seconds()}
+	figures := map[string]any{"visitors": *visitors, "seats": *seats, "sold_out_after_ms": time.Since(began).Milliseconds()}
 	close(soldOut)
 	visiting.Wait()
 	check(t, ctx.Err())
 
 	figures["requests"] = s.balancer.requests.Load()
-	checkSales(t, s.g, crowd)
 	placed := slices.DeleteFunc(slices.Clone(crowd), func(v *visitor) bool { return v.ticket == "" })
 	slices.SortFunc(placed, func(a, b *visitor) int { return cmp.Compare(a.number, b.number) })
+	s.collectTurns(t, placed)
+	checkSales(t, s.g, crowd)
 	checkOrder(t, placed)
 	maps.Copy(figures, describe(placed, began))
 	maps.Copy(figures, s.membersWork(t, placed))
@@ -150,6 +151,25 @@ func ready(ctx context.Context, addr string) error {
 	return nil
 }
 
+// collectTurns lets those ask again who left before their worker knew of the last step. All before an admitted visitor must get in.
+func (s *site) collectTurns(t *testing.T, placed []*visitor) {
+	anyAdmitted := false
+	for _, v := range slices.Backward(placed) {
+		if anyAdmitted = anyAdmitted || v.admitted.status != 0; !anyAdmitted {
+			continue
+		}
+		check(t, lab.Poll(t.Context(), time.Minute, "a visitor before an admitted one is admitted", func(ctx context.Context) error {
+			if v.admitted.status == 0 {
+				v.visit(ctx, s.balancer, nil)
+			}
+			if v.admitted.status == 0 {
+				return fmt.Errorf("number %d still waits", v.number)
+			}
+			return nil
+		}))
+	}
+}
+
 // checkSales compares what the buyers were told with the grid.
 func checkSales(t *testing.T, g *grid.Grid, crowd []*visitor) {
 	told, faults := map[int]int{}, map[string]int{}
@@ -177,15 +197,13 @@ func checkSales(t *testing.T, g *grid.Grid, crowd []*visitor) {
 // had a place, and at which each worker had admitted one.
 func checkOrder(t *testing.T, placed []*visitor) {
 	never := time.Now().Add(time.Hour)
-	placedBehind, admittedBehind, anyAdmitted := never, slices.Repeat([]time.Time{never}, workers), false
+	placedBehind, admittedBehind := never, slices.Repeat([]time.Time{never}, workers)
 	for i, v := range slices.Backward(placed) {
 		switch {
 		case i > 0 && placed[i-1].number == v.number:
 			t.Fatalf("two visitors have the number %d", v.number)
 		case v.placed.sent.After(placedBehind):
 			t.Fatalf("number %d came after a visitor with a higher one had been answered", v.number)
-		case anyAdmitted && v.admitted.status == 0:
-			t.Fatalf("number %d was never admitted, but a higher one was", v.number)
 		case slices.ContainsFunc(v.waits, func(a answer) bool { return a.sent.After(admittedBehind[a.worker]) }):
 			t.Fatalf("number %d was told to wait by a worker that had admitted a higher one", v.number)
 		}
@@ -193,7 +211,7 @@ func checkOrder(t *testing.T, placed []*visitor) {
 			placedBehind = v.placed.received
 		}
 		if a := &v.admitted; a.status != 0 && a.received.Before(admittedBehind[a.worker]) {
-			admittedBehind[a.worker], anyAdmitted = a.received, true
+			admittedBehind[a.worker] = a.received
 		}
 	}
 }
@@ -214,7 +232,7 @@ func describe(placed []*visitor, began time.Time) map[string]any {
 	}
 	slices.Sort(late)
 	return map[string]any{
-		"placed": len(placed), "all_placed_after_s": lastPlaced.Round(time.Millisecond).Seconds(), "admitted": len(late), "slowest_sale_ms": slowestSale.Milliseconds(),
+		"placed": len(placed), "all_placed_after_ms": lastPlaced.Milliseconds(), "admitted": len(late), "slowest_sale_ms": slowestSale.Milliseconds(),
 		"came_in_late_p50_ms": late[len(late)/2].Milliseconds(), "came_in_late_p99_ms": late[len(late)*99/100].Milliseconds(),
 	}
 }
