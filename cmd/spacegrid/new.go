@@ -27,7 +27,8 @@ func (a *app) newCommand() *cobra.Command {
 		SuggestFor: []string{"init", "create"},
 		Short:      "Write a small application to start from",
 		Long: `Write a small application into the directory NAME, which must be absent or empty. It has a
-method, a view, a job, a live page and tests. spacegrid dev NAME runs it. Both need Go.
+method, a view, a timer, a job, a live page behind a waiting room, and tests.
+spacegrid dev NAME runs it. Both need Go.
 
 With --from, the application is for tables of a PostgreSQL database instead. It has a struct
 for each table that you list after NAME, with tags for its keys and constraints, and a test.

@@ -69,7 +69,7 @@ func (m *machine) checkLivePage(t *testing.T, install, line string) {
 				}
 				process.exit(1);"
 		}
-		curl -fs -d sku=tea http://127.0.0.1:8080/orders
+		curl -fs -H 'Content-Type: application/json' -d '{"id":"o1","sku":"tea","count":1}' http://127.0.0.1:8080/orders
 		shipped
 		echo '<p>changed</p>' >>index.html
 		until curl -fs http://127.0.0.1:8080/ | grep changed; do sleep 1; done

@@ -3,9 +3,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"log/slog"
-	"net/http"
 
 	"github.com/spacegrid/spacegrid/member"
 	"github.com/spacegrid/spacegrid/processingunit"
@@ -23,7 +20,7 @@ func newUnit() *processingunit.Unit {
 	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
 	t := declareTables(u)
 	countRows.Handle(u, t.count)
-	u.HTTP("GET /{$}", http.HandlerFunc(t.showCounts))
+	countRows.Route(u, "GET /{$}", nil) // it has no login: add yours before a route shows any rows
 	return u
 }
 
@@ -37,18 +34,4 @@ func (t *tables) count(ctx context.Context, _ struct{}) (map[string]int64, error
 		rows[name] = n
 	}
 	return rows, nil
-}
-
-// showCounts has no login: add yours before a route shows any rows.
-func (t *tables) showCounts(w http.ResponseWriter, r *http.Request) {
-	rows, err := t.count(r.Context(), struct{}{})
-	if err != nil {
-		slog.Default().Warn("the rows were not counted", "error", err)
-		http.Error(w, "the grid is unavailable", http.StatusServiceUnavailable)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	if err := json.NewEncoder(w).Encode(rows); err != nil {
-		slog.Default().Warn("the page was not sent", "error", err)
-	}
 }

@@ -19,10 +19,14 @@ func newUnit() *processingunit.Unit {
 		products:  processingunit.View[Product](u, "products", grid.ViewOptions{}),
 		orders:    processingunit.Table[Order](u, "orders", processingunit.GridOwns),
 		shipments: processingunit.Space[Shipment](u, "shipments"),
+		packing:   processingunit.Timer(u, packOrder),
+		room:      processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{Routes: []string{"GET /{$}", "POST /orders"}}),
 	}
 	u.OnReady(s.addSampleProducts)
 	placeOrder.Handle(u, s.place)
-	processingunit.Claim(u, s.shipments, s.ship, processingunit.WorkOptions{})
+	packOrder.Handle(u, s.pack)
+	processingunit.Claim(u, s.shipments, s.ship, processingunit.WorkOptions{FinalRefusals: true})
+	processingunit.OnDead(u, s.shipments, s.cancel)
 	s.addRoutes(u)
 	return u
 }

@@ -11,8 +11,12 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// packingTime is how long an order waits before it is shipped.
-const packingTime = 2 * time.Second
+const (
+	// packingTime is how long after its purchase an order is packed.
+	packingTime = 2 * time.Second
+	// maxParcel is the most items that the carrier takes.
+	maxParcel = 100
+)
 
 // Product is a row of the table products. The tags name the columns, and the key.
 type Product struct {
@@ -28,6 +32,8 @@ type Purchase struct {
 	Count int    `grid:"count"`
 	// Coupon takes a tenth off the price, for one order. A real shop would also look it up.
 	Coupon *string `grid:"coupon"`
+	// Ticket is a visitor's turn in the waiting room. Callers at the grid's own ports need none.
+	Ticket string `grid:"ticket,omitempty"`
 }
 
 // Order is a row of the table orders. The tags repeat its constraints, for tests and for runs without a database.
@@ -41,24 +47,28 @@ type Order struct {
 	Placed time.Time       `grid:"placed"`
 }
 
-// Shipment is a job. It has the key of its order.
+// Shipment is the request of the method pack, and then a job. It has the key of its order.
 type Shipment struct {
-	Order string    `grid:"order,key"`
-	Due   time.Time `grid:"due"`
+	Order string `grid:"order,key"`
+	Count int    `grid:"count"`
 }
 
 var (
 	placeOrder = processingunit.Method[Purchase, Order]{Unit: unitName, Name: "order"}
+	packOrder  = processingunit.Method[Shipment, Order]{Unit: unitName, Name: "pack"}
 
 	errNoProduct = processingunit.Refusal("no-product")
 	errBadCount  = processingunit.Refusal("bad-count")
 	errDuplicate = processingunit.Refusal("duplicate")
+	errTooHeavy  = processingunit.Refusal("too-heavy")
 )
 
 type shop struct {
 	products  *grid.View[Product] // a copy in the memory of every process
 	orders    *grid.Space[Order]
 	shipments *grid.Space[Shipment]
+	packing   *processingunit.Timers[Shipment]
+	room      *processingunit.Room
 }
 
 // place is a method: one transaction, on a member or a worker. It may be run again after a conflict, so it
@@ -78,23 +88,42 @@ func (s *shop) place(ctx context.Context, tx *grid.Tx, p Purchase) (Order, error
 	} else if !errors.Is(err, grid.ErrNotFound) {
 		return Order{}, err
 	}
+	if p.Ticket != "" { // one turn buys once
+		if err := s.room.Spend(tx, p.Ticket); err != nil {
+			return Order{}, err
+		}
+	}
 	total := product.Price.Mul(decimal.NewFromInt(int64(p.Count)))
 	if p.Coupon != nil {
 		total = total.Sub(total.Shift(-1)).Round(2)
 	}
 	o := Order{ID: p.ID, SKU: p.SKU, Count: p.Count, Coupon: p.Coupon, Total: total, Status: "placed", Placed: time.Now()}
-	return o, errors.Join(s.orders.In(tx).Write(o), s.shipments.In(tx).Write(Shipment{Order: o.ID, Due: o.Placed.Add(packingTime)}))
+	return o, errors.Join(s.orders.In(tx).Write(o), s.packing.Set(tx, o.ID, o.Placed.Add(packingTime), Shipment{Order: o.ID, Count: o.Count}))
 }
 
-// ship is a job: it runs in any process, and is retried until it succeeds. Call other systems here.
+// pack is a method too. The timer that place has set calls it, exactly once.
+func (s *shop) pack(_ context.Context, tx *grid.Tx, shipment Shipment) (Order, error) {
+	if err := s.shipments.In(tx).Write(shipment); err != nil {
+		return Order{}, err
+	}
+	return s.orders.In(tx).Change(shipment.Order, grid.Set("status", "packed"))
+}
+
+// ship is a job: it runs in any process, and is retried after an error. Call other systems here, such as a carrier.
 func (s *shop) ship(ctx context.Context, job *processingunit.Job[Shipment]) error {
-	if left := time.Until(job.Value.Due); left > 0 {
-		return job.Snooze(ctx, left)
+	if job.Value.Count > maxParcel {
+		return errTooHeavy
 	}
 	return job.Done(ctx, func(tx *grid.Tx) error {
 		_, err := s.orders.In(tx).Change(job.Value.Order, grid.Set("status", "shipped"))
 		return err
 	})
+}
+
+// cancel gets each shipment that was refused, or has run out of attempts.
+func (s *shop) cancel(_ context.Context, tx *grid.Tx, dead processingunit.DeadJob[Shipment]) error {
+	_, err := s.orders.In(tx).Change(dead.Value.Order, grid.Set("status", "cancelled"))
+	return err
 }
 
 // addSampleProducts fills the space products if it is empty, unless a database owns it.

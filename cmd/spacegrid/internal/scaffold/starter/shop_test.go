@@ -39,6 +39,25 @@ func TestAnOrderIsShipped(t *testing.T) {
 	})
 }
 
+// An order that the carrier refuses is cancelled.
+func TestAHeavyOrderIsCancelled(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(newUnit)
+		ctx, g := t.Context(), c.Dial()
+		orders, err := grid.OpenSpace[Order](ctx, g, "orders")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := placeOrder.Call(ctx, g, Purchase{ID: "o1", SKU: "mug", Count: maxParcel + 1}); err != nil {
+			t.Fatal(err)
+		}
+		c.Await("the order is cancelled", func() bool {
+			o, err := orders.Read(ctx, "o1")
+			return err == nil && o.Status == "cancelled"
+		})
+	})
+}
+
 // The unique index lets only one order have a coupon. Without a database, the tags of Order declare it.
 func TestACouponIsUsedOnce(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
@@ -53,7 +72,7 @@ func TestACouponIsUsedOnce(t *testing.T) {
 	})
 }
 
-// The page lists the products, and its buttons place orders.
+// The page lists the products, and each turn in the waiting room buys once.
 func TestThePage(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		var u *processingunit.Unit
@@ -61,18 +80,22 @@ func TestThePage(t *testing.T) {
 			u = newUnit()
 			return u
 		})
-		for _, want := range []struct {
-			method, path, text string
-			status             int
-		}{
-			{http.MethodGet, "/", "Green tea, 4.95", http.StatusOK},
-			{http.MethodPost, "/orders?sku=tea", "", http.StatusNoContent},
-			{http.MethodPost, "/orders?sku=cake", "no-product", http.StatusUnprocessableEntity},
+		page := httptest.NewRecorder()
+		u.ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody))
+		if !strings.Contains(page.Body.String(), "Green tea, 4.95") {
+			t.Fatalf("the page is %d %s", page.Code, page.Body)
+		}
+		ticket := page.Header().Get("Spacegrid-Ticket")
+		for _, order := range []struct{ ticket, body, want string }{
+			{ticket, `{"id":"o1","sku":"cake","count":1}`, `"refusal":"no-product"`},
+			{ticket, `{"id":"o1","sku":"tea","count":1}`, `"total":"4.95"`},
+			{ticket, `{"id":"o2","sku":"tea","count":2,"ticket":""}`, `"refusal":"ticket-spent"`},
+			{"new", `{"id":"o2","sku":"mug","count":3}`, `"total":"37.5"`},
 		} {
-			w := httptest.NewRecorder()
-			u.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), want.method, want.path, http.NoBody))
-			if w.Code != want.status || !strings.Contains(w.Body.String(), want.text) {
-				t.Errorf("%s %s: %d %s", want.method, want.path, w.Code, w.Body)
+			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", strings.NewReader(order.body))
+			r.Header.Set("Spacegrid-Ticket", order.ticket)
+			if u.ServeHTTP(w, r); !strings.Contains(w.Body.String(), order.want) {
+				t.Errorf("%s: %d %s", order.body, w.Code, w.Body)
 			}
 		}
 	})
