@@ -47,6 +47,14 @@ func applications() []Suite {
 			),
 		},
 		{
+			Name: "waiting-page", About: "in a browser, a visitor of the shop of `spacegrid new` waits, reloads, is admitted and buys",
+			Kind: Long, Needs: []Need{node, chromium}, Cores: OneCore, Usual: 2 * minute, Builds: []string{browserTools, Binary},
+			steps: runs(
+				sh(`$(GO) build -o bin/starter ./cmd/spacegrid/internal/scaffold/starter`),
+				proof(chaos+"pages", "^TestAVisitorWaits$", `-count=1 -timeout 20m -starter "$PWD/bin/starter"`),
+			),
+		},
+		{
 			Name: "outside", About: "install from git, the archive and npm into empty directories, and follow the tutorial",
 			Kind: Long, Needs: []Need{node, postgres}, Cores: Computes, Usual: 7 * minute,
 			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient")),
