@@ -187,7 +187,7 @@ func (g *Grid) newAggregateQuery(def *space.Definition, spec AggregateSpec, part
 	}
 	if current, ok := g.unguarded.State().SpaceByID(def.ID); ok {
 		q.Spec.Bind(current)
-		if err := q.Spec.Validate(); err != nil && current.HasSQLTypes() { // members do not learn these types
+		if err := q.Spec.Validate(); err != nil && (current.HasSQLTypes() || current.HasColumns()) { // members do not learn these types
 			return nil, err
 		}
 	}

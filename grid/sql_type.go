@@ -16,5 +16,5 @@ func (g *Grid) testsSQLTypes(op *space.Op) bool {
 		return false
 	}
 	def, ok := g.unguarded.State().SpaceByID(op.Space)
-	return ok && def.HasSQLTypes()
+	return ok && (def.HasSQLTypes() || def.HasColumns())
 }

@@ -90,7 +90,9 @@ func (tx *Tx) sortedResult(q *sortedTxQuery, asked *cluster.Match, m *cluster.Ma
 	if err := q.checkAnswer(asked, m); err != nil {
 		return nil, tx.failed(err)
 	}
-	ranking, err := space.NewRanking(space.Sort{By: asked.Sort.By, Descending: asked.Sort.Descending, Decimal: asked.Sort.Decimal, Enum: asked.Sort.Enum, Limit: q.order.Sort.Limit, Bytes: math.MaxInt})
+	sort := q.order.Sort
+	sort.Bytes = math.MaxInt
+	ranking, err := space.NewRanking(sort)
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +162,9 @@ const maxSortedTxBytes = 4 << 20
 func (tx *Tx) relyOn(q *sortedTxQuery, partitions []space.PartitionID, seqs []space.Seq, last []byte) {
 	check := q.txQuery
 	if sort := &q.order.Sort; last != nil {
-		check.bound = (&sortbound.Bound{By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, Enum: sort.Enum, Last: last}).Append(nil)
+		check.bound = (&sortbound.Bound{
+			By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, Enum: sort.Enum, NullsLast: sort.NullsLast, Cast: sort.Cast, Last: last,
+		}).Append(nil)
 	}
 	for i, p := range partitions {
 		check.partition, check.seq = p, seqs[i]

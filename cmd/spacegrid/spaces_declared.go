@@ -39,12 +39,27 @@ var sqlTypeTests = map[sqltype.Kind]string{
 	sqltype.List:      "@ is not null",
 }
 
+// typeTest returns the condition that the values of a field's type meet, or "". A column refuses some of the usual ones.
+func typeTest(f space.Field) string {
+	kind := sqltype.Type(f.SQL).Kind()
+	switch column := (sqltype.Column{Mark: sqltype.Mark(f.Column)}); {
+	case f.Column == "":
+	case !column.Comparable():
+		return ""
+	case f.Type == predicate.String && (kind == sqltype.None || kind == sqltype.Char):
+		return "@ like '%'"
+	case f.Type == predicate.Time:
+		return "@ >= ts '2000-01-01T00:00:00Z' or @ < ts '2000-01-01T00:00:00Z'"
+	}
+	return cmp.Or(sqlTypeTests[kind], typeTests[f.Type])
+}
+
 // noteOtherTypes counts the entries that hold another type in a field that has just been declared. They stay
 // as they are, and filters miss them. The space is altered already, so a failure to count is only a note.
 func (a *app) noteOtherTypes(ctx context.Context, g *grid.Grid, name string, fields []space.Field) {
 	for _, f := range fields {
 		set, err := predicate.IsNull(f.Path)
-		test := cmp.Or(sqlTypeTests[sqltype.Type(f.SQL).Kind()], typeTests[f.Type])
+		test := typeTest(f)
 		if test == "" || err != nil {
 			continue
 		}

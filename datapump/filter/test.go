@@ -33,7 +33,7 @@ type Where struct {
 // as numbers and its SQL types as SQL does, unless the space would refuse the predicate as a filter.
 func (w Where) Pass(e *Entry) bool {
 	p := w.Predicate
-	if e.def != nil && (e.def.HasDecimals() || e.def.HasSQLTypes()) {
+	if e.def != nil && (e.def.HasDecimals() || e.def.HasSQLTypes() || e.def.HasColumns()) {
 		if bound, err := e.def.BindCondition(p); err == nil {
 			p = bound
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
@@ -17,8 +18,15 @@ import (
 var decimalType = regexp.MustCompile(`^decimal *\( *(\d{1,2}) *(?:, *(\d{1,2}) *)?\)$`)
 
 // ParseField reads the declaration of a field. Its type is one of ParseType, decimal(p,s), decimal(p), or an SQL type
-// such as date, uuid or enum(low|high).
+// such as date, uuid or enum(low|high). The mark of a column may follow, as in "int column" or "any column(real)".
 func ParseField(path, word string) (space.Field, error) {
+	word, mark := sqltype.CutMark(word)
+	f, err := parseUnmarkedField(path, word)
+	f.Column = string(mark)
+	return f, err
+}
+
+func parseUnmarkedField(path, word string) (space.Field, error) {
 	if f, ok := declared.SQLField(path, word); ok {
 		return f, nil
 	}

@@ -78,6 +78,8 @@ type Field struct {
 	// SQL is the type of SQL that the field compares as, such as "uuid" or "enum(low|high)". Type is then that of its
 	// stored values, and may be left out.
 	SQL string `json:"sql,omitempty"`
+	// Column marks the field as a column of a table: "plain", or a kind such as "real" or "collated".
+	Column string `json:"column,omitempty"`
 }
 
 // TypeName returns the type as commands take it, such as "int" or "decimal(12,2)".
@@ -119,7 +121,7 @@ func DefinitionOf(g *grid.Grid, d *space.Definition) Definition {
 		out.Indexes = append(out.Indexes, Index{Name: x.Name, Fields: x.Fields, Ordered: x.Ordered})
 	}
 	for _, f := range d.Fields {
-		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String(), Precision: int(f.Precision), Scale: int(f.Scale), SQL: f.SQL})
+		out.Fields = append(out.Fields, Field{Path: f.Path, Type: f.Type.String(), Precision: int(f.Precision), Scale: int(f.Scale), SQL: f.SQL, Column: f.Column})
 	}
 	if d.DeadLetter != 0 {
 		out.DeadLetter = g.SpaceName(d.DeadLetter)
@@ -252,6 +254,7 @@ func fields(list []Field) ([]space.Field, error) {
 			return nil, err
 		}
 		field.SQL = cmp.Or(f.SQL, field.SQL) // the definition's validation refuses a wrong one
+		field.Column = cmp.Or(f.Column, field.Column)
 		out = append(out, field)
 	}
 	return out, nil

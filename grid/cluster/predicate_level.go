@@ -16,6 +16,8 @@ func (h *groupReplica) checkPredicateLevel(p *group.Hosted, encoded []byte) erro
 		return nil
 	case h.n.Cluster.State().Level >= level: // the partition follows shortly, and the client retries
 		return fmt.Errorf("%w: this condition needs level %d", ErrUnavailable, level)
+	case predicate.HasCasts(encoded):
+		what = "a cast of a column"
 	case predicate.HasDecimals(encoded):
 		what = "a comparison of decimals"
 	}

@@ -15,14 +15,14 @@ func (sp *entries) redefine(def Definition) *entries {
 	next.table.SetTight(def.charged())
 	next.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
-		decimals := def.decimalsIn(x)
-		at := slices.IndexFunc(sp.indexes, func(old *fieldIndex) bool { return old.sameAs(x) && old.decimals == decimals })
+		decimals, columns := def.decimalsIn(x), def.columnsIn(x)
+		at := slices.IndexFunc(sp.indexes, func(old *fieldIndex) bool { return old.sameAs(x) && old.decimals == decimals && old.columns == columns })
 		if at >= 0 {
 			next.indexes[i] = sp.indexes[at]
 			next.indexes[i].Index = x
 			continue
 		}
-		next.indexes[i] = &fieldIndex{Index: x, decimals: decimals, end: sp.nextOrder}
+		next.indexes[i] = &fieldIndex{Index: x, decimals: decimals, columns: columns, end: sp.nextOrder}
 	}
 	if def.Group != sp.def.Group {
 		next.regroup()

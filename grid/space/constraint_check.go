@@ -62,7 +62,7 @@ func (d *Definition) ParseCondition(text string) (*predicate.Predicate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.BindCondition(p)
+	return d.Unmarked().BindCondition(p)
 }
 
 // Violation returns the error for the first constraint that the fields of an entry break, or nil. It does not

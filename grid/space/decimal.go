@@ -13,8 +13,11 @@ import (
 // MaxDecimalDigits is the greatest precision of a decimal field, and the most digits that an addition may yield.
 const MaxDecimalDigits = decimal.MaxPrecision
 
-// TypeName returns the field's type as it is written in commands, such as "int", "uuid" or "decimal(12,2)".
-func (f Field) TypeName() string {
+// TypeName returns the field's type as it is written in commands, such as "int", "uuid", "decimal(12,2)" or "any column(real)".
+func (f Field) TypeName() string { return f.valueTypeName() + f.mark().Suffix() }
+
+// valueTypeName is TypeName without the mark of a column.
+func (f Field) valueTypeName() string {
 	if f.hasSQLType() {
 		return f.SQL
 	}
@@ -97,7 +100,7 @@ func (d *Definition) listedFields() []Field {
 	}
 	listed := slices.Clone(d.Fields)
 	for i, f := range listed {
-		listed[i].SQL = ""
+		listed[i].SQL, listed[i].Column = "", ""
 		if f.isDecimal() {
 			listed[i] = Field{Path: f.Path}
 		}

@@ -25,7 +25,11 @@ func (d *Definition) BindFilter(template, condition []byte) (boundTemplate, boun
 
 // BindCondition is BindFilter for a parsed predicate, whose constants still have all their digits.
 func (d *Definition) BindCondition(p *predicate.Predicate) (*predicate.Predicate, error) {
-	bound, err := p.WithDecimals(d.declaresDecimal)
+	bound, err := d.BindColumns(p)
+	if err != nil {
+		return nil, err
+	}
+	bound, err = bound.WithDecimals(d.declaresDecimal)
 	if err == nil && d.HasSQLTypes() {
 		bound, err = bound.WithSQLTypes(d.SQLType)
 	}
@@ -84,6 +88,9 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 			}
 			continue
 		}
+		if cast := d.Column(path).Cast(); cast.IsFloat() { // a template has values of the column's type
+			v = cast.Key(nil, v)
+		}
 		value, err := msgp.Decode(v)
 		if err != nil {
 			return nil, nil, err
@@ -115,7 +122,8 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 func (d *Definition) templateValue(path string, v []byte) ([]byte, bool) {
 	t := sqltype.Type(d.SQLType(path))
 	stored, err := t.Constant(v)
-	return stored, err == nil && t.Comparable() && !d.declaresDecimal(path)
+	column := d.Column(path)
+	return stored, err == nil && t.Comparable() && !d.declaresDecimal(path) && column.Comparable() && !column.IsFloat()
 }
 
 // boundFilter is BindFilter inside a partition. A filter that cannot be bound keeps the meaning that it has
@@ -123,6 +131,9 @@ func (d *Definition) templateValue(path string, v []byte) ([]byte, bool) {
 func (p *Partition) boundFilter(sp *entries, template, condition []byte) (boundTemplate, boundCondition []byte) {
 	if sp.converts {
 		if t, c, err := sp.def.bindFilter(template, condition, p.predicates.decode); err == nil {
+			return t, c
+		}
+		if t, c, err := sp.def.Unmarked().bindFilter(template, condition, p.predicates.decode); err == nil {
 			return t, c
 		}
 	}

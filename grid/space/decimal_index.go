@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // An index holds a decimal field by its key instead of its text: see decimal.Key. Equal numbers then have
@@ -35,21 +36,28 @@ func (x *fieldIndex) bound(f *filter, position int) (predicate.Bound, bool) {
 	if x.decimals.has(position) {
 		return f.decimalBound(x.Fields[position])
 	}
+	if cast := x.columns.casts[position]; cast != sqltype.NoCast {
+		return f.castBound(x.Fields[position], cast)
+	}
 	return f.bound(x.Fields[position])
 }
 
-// keyWithDecimals is key for an index that has a decimal field.
-func (x *fieldIndex) keyWithDecimals(seed maphash.Seed, value []byte) (indexKey, bool) {
+// convertedKey is key for an index that has a decimal field or a column.
+func (x *fieldIndex) convertedKey(seed maphash.Seed, value []byte) (indexKey, bool) {
 	var h maphash.Hash
 	var buffer decimal.KeyBuffer
 	h.SetSeed(seed)
 	for i, f := range x.Fields {
 		v, ok := msgp.FieldPath(value, f)
-		if !ok {
+		switch {
+		case !ok && x.columns.absentIsNull && i == len(x.Fields)-1:
+			v = encodedNull
+		case !ok:
 			return indexKey{}, false
-		}
-		if x.decimals.has(i) {
+		case x.decimals.has(i):
 			v = decimal.Key(buffer[:0], v)
+		default:
+			v = x.columns.casts[i].Key(buffer[:0], v)
 		}
 		if x.Ordered && i == len(x.Fields)-1 {
 			return placedKey(x.orderedHash(&h), placeOf(v)), true
@@ -59,10 +67,10 @@ func (x *fieldIndex) keyWithDecimals(seed maphash.Seed, value []byte) (indexKey,
 	return indexKey{hi: h.Sum64()}, true
 }
 
-// scanLimit is that of the definition. There is none while an index on a decimal is being built, because
-// declaring a decimal rebuilds the indexes that running queries rely on.
+// scanLimit is that of the definition. There is none while an index on a decimal or a column is being built, because
+// declaring one rebuilds the indexes that running queries rely on.
 func (sp *entries) scanLimit() int {
-	if sp.converts && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return x.decimals != 0 && !x.built() }) {
+	if sp.converts && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool { return x.holdsKeys() && !x.built() }) {
 		return math.MaxInt
 	}
 	return sp.def.scanLimit()
@@ -70,9 +78,9 @@ func (sp *entries) scanLimit() int {
 
 // sortsIndexedAsText reports whether a sort asks for the order of texts where an index has that of decimals.
 // A client of an earlier release does so, and must not meet the scan limit that the index used to spare it. Nor must
-// the order of an enum, whose index has that of texts.
+// the order of an enum, whose index has that of texts. The same holds where an index has the keys of a column.
 func (sp *entries) sortsIndexedAsText(s *Sort) bool {
 	return !s.Decimal && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool {
-		return (x.ordersDecimals() || x.Ordered && s.Enum != "") && x.last() == s.By
+		return x.Ordered && (!x.serves(s) || s.Enum != "") && x.last() == s.By
 	})
 }

@@ -203,6 +203,10 @@ type Field struct {
 	// "timeofday", "enum(low|high)" or another type of docs/entries.md, and needs LevelConstraints. Values, keys and the
 	// constants of filters are converted to the form in which PostgreSQL prints them, or refused.
 	SQL string
+	// Column marks the field as a column of a table, and needs LevelColumns. An order then takes null, and an entry that
+	// lacks the field, for the greatest value, and what could differ from SQL is refused. It is "plain", or says more
+	// about the column, as "real" and "collated" do: see docs/entries.md.
+	Column string
 }
 
 // Sink is a place that wants every change, as the partitions know it.
@@ -269,6 +273,8 @@ func (d *Definition) Validate() error {
 		return bad("%s", d.constraintProblem())
 	case d.HasSQLTypes() && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its SQL types, limits and defaults take more than %d bytes; declare a long enum as unordered(name)", MaxExtraBytes)
+	case d.HasColumns() && len(d.numberedFields()) > MaxExtraBytes:
+		return bad("its columns, limits and defaults take more than %d bytes", MaxExtraBytes)
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.Source.Columns != Columns{} && len(d.numberedFields()) > MaxExtraBytes:
@@ -284,6 +290,8 @@ func (d *Definition) Validate() error {
 			return bad("field %s has the unknown type %d", f.Path, f.Type)
 		case f.sqlTypeProblem() != "":
 			return bad("field %s: %s", f.Path, f.sqlTypeProblem())
+		case f.markProblem() != "":
+			return bad("field %s: %s", f.Path, f.markProblem())
 		case d.decimalProblem(f) != "":
 			return bad("field %s: %s", f.Path, d.decimalProblem(f))
 		case slices.ContainsFunc(d.Fields[:i], func(g Field) bool { return g.Path == f.Path }):

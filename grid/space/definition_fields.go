@@ -30,7 +30,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.Columns)
-	b = d.appendSQLTypes(d.appendAliases(d.appendConstraints(b)))
+	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
 	return append(b, d.Extra...)
 }
 
@@ -62,6 +62,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			readDecimals(d, &value)
 		case fieldSQLTypes:
 			readSQLTypes(d, &value)
+		case fieldMarks:
+			readMarks(d, &value)
 		case fieldLimits:
 			d.Source.Limits = readLimits(&value)
 		case fieldColumns:
@@ -88,6 +90,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.HasColumns():
+		return LevelColumns
 	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes(), len(d.Aliases) > 0:
 		return LevelConstraints
 	case d.Source.Columns != Columns{}:

@@ -41,7 +41,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {
-		sp.indexes[i] = &fieldIndex{Index: x, decimals: def.decimalsIn(x)}
+		sp.indexes[i] = &fieldIndex{Index: x, decimals: def.decimalsIn(x), columns: def.columnsIn(x)}
 	}
 	return sp
 }

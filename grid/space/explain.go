@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // Explanation says how the entries that match a template and a predicate are
@@ -210,6 +211,10 @@ func conditions(x *fieldIndex, f *filter) string {
 			parts[i] = fmt.Sprintf("%s = any of %d decimals", field, len(b.Equal))
 		case x.decimals.has(i):
 			parts[i] = field + " ordered: a range of decimals"
+		case x.columns.casts[i] == sqltype.AsTimestamp && b.Equal != nil:
+			parts[i] = fmt.Sprintf("%s = any of %d times", field, len(b.Equal))
+		case x.columns.casts[i] == sqltype.AsTimestamp:
+			parts[i] = field + " ordered: a range of times"
 		case b.Equal != nil:
 			parts[i] = field + anyOf(b.Equal)
 		default:

@@ -132,7 +132,7 @@ func (d *Definition) detailed(path string) bool {
 func (d *Definition) refuseFilter(detail string) error {
 	known := make([]string, len(d.Fields))
 	for i, f := range d.Fields {
-		known[i] = f.Path + " " + f.TypeName()
+		known[i] = f.Path + " " + f.valueTypeName()
 	}
 	slices.Sort(known)
 	hint := "the declared fields are " + strings.Join(known, ", ")

@@ -105,6 +105,8 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 // Deprecated: It is internal to the grid.
 func PredicateLevel(encoded []byte) Level {
 	switch {
+	case predicate.HasCasts(encoded):
+		return LevelColumns
 	case predicate.HasDecimals(encoded):
 		return LevelDecimal
 	case predicate.Extended(encoded):

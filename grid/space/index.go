@@ -20,6 +20,7 @@ import (
 type fieldIndex struct {
 	Index
 	decimals decimalFields
+	columns  indexedColumns
 	hashed   pairtree.Set[pairtree.Pair]   // of a hash index
 	sorted   pairtree.Set[pairtree.Triple] // of an ordered one
 	next     uint64
@@ -49,8 +50,8 @@ type indexKey struct{ hi, lo uint64 }
 
 // key returns the key of a value, and false if the value lacks one of the fields.
 func (x *fieldIndex) key(seed maphash.Seed, value []byte) (indexKey, bool) {
-	if x.decimals != 0 {
-		return x.keyWithDecimals(seed, value)
+	if x.holdsKeys() {
+		return x.convertedKey(seed, value)
 	}
 	var h maphash.Hash
 	h.SetSeed(seed)

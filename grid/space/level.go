@@ -105,6 +105,10 @@ const (
 	// times of day, UUIDs and enums.
 	LevelConstraints Level = 23
 
+	// LevelColumns lets a space mark fields as columns of a table. Their filters, orders and extremes then treat null,
+	// floats, arrays, collations and all years as SQL does, or are refused.
+	LevelColumns Level = 24
+
 	// NewestLevel is the highest one that this program knows.
-	NewestLevel = LevelConstraints
+	NewestLevel = LevelColumns
 )

@@ -21,8 +21,8 @@ const defaultSortBytes = 4 << 20
 // then by key. That is a total order over all partitions, and it depends on nothing but the entries, so a
 // position in it is valid on every replica.
 type Sort struct {
-	// By is the path of the field, with dots. Entries that lack it are left out. If By is empty, all
-	// entries have the same value.
+	// By is the path of the field, with dots. Entries that lack it are left out, except with NullsLast. If By is
+	// empty, all entries have the same value.
 	By string
 	// Descending reverses the whole order, including that of ties. It needs By.
 	Descending bool
@@ -30,6 +30,10 @@ type Sort struct {
 	Decimal bool
 	// Enum is the SQL of a [Field] that is an enum, and orders the values by its labels. It needs LevelConstraints.
 	Enum string
+	// NullsLast takes null for the greatest value, and an entry that lacks the field for null. Cast, unless it is 0,
+	// says how the values of such a field are read. The grid sets both for a [Field] with a Column, from LevelColumns on.
+	NullsLast bool
+	Cast      uint8
 	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
 	After []byte
 	// Limit is the maximum number of entries, at least 1.
@@ -39,14 +43,28 @@ type Sort struct {
 }
 
 // hasKeys reports whether keys are ordered in place of the values.
-func (s *Sort) hasKeys() bool { return s.Decimal || s.Enum != "" }
+func (s *Sort) hasKeys() bool { return s.Decimal || s.Enum != "" || s.Cast != 0 }
+
+func (s *Sort) cast() sqltype.Cast { return sqltype.Cast(s.Cast) }
 
 // key returns the key of a value, for which it may use buffer.
 func (s *Sort) key(buffer, value []byte) []byte {
 	if s.Decimal {
 		return decimal.Key(buffer, value)
 	}
+	if s.Cast != 0 {
+		return s.cast().Key(buffer, value)
+	}
 	return sqltype.Type(s.Enum).AppendSortKey(buffer, value)
+}
+
+// valueIn returns the value of the sort field, and false if the entry is left out.
+func (s *Sort) valueIn(fields []byte) ([]byte, bool) {
+	v, ok := msgp.FieldPath(fields, s.By)
+	if !ok && s.NullsLast {
+		return encodedNull, true
+	}
+	return v, ok
 }
 
 // rankedEntry is an entry with its value of the sort field.
@@ -79,6 +97,9 @@ func NewRanking(s Sort) (*Ranking, error) {
 	}
 	if t := sqltype.Type(s.Enum); t != "" && (t.Kind() != sqltype.Enum || t.Check() != nil) {
 		return nil, &Error{Code: CodeInvalid, Detail: "the enum of a sorted page is malformed"}
+	}
+	if !s.cast().Sorts() {
+		return nil, &Error{Code: CodeInvalid, Detail: "the cast of a sorted page is unknown"}
 	}
 	s.Bytes = cmp.Or(s.Bytes, defaultSortBytes)
 	r := &Ranking{sort: s}
@@ -117,7 +138,7 @@ func (r *Ranking) ranked(e *Entry) (x rankedEntry, ok bool) {
 	if x.Entry = *e; r.sort.By == "" {
 		return x, true
 	}
-	if x.by, ok = msgp.FieldPath(e.Value, r.sort.By); !ok || e.Kind != KindFields {
+	if x.by, ok = r.sort.valueIn(e.Value); !ok || e.Kind != KindFields {
 		return x, false
 	}
 	if r.sort.hasKeys() {
@@ -134,10 +155,13 @@ func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
 		return nil, true
 	}
 	bound, ok := sortbound.Parse(o.Value)
-	if !ok || bound.Enum != "" && p.Level() < LevelConstraints {
+	if !ok || bound.Enum != "" && p.Level() < LevelConstraints || bound.NullsLast && p.Level() < LevelColumns {
 		return nil, false
 	}
-	r, err := NewRanking(Sort{By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, Enum: bound.Enum, After: bound.Last, Limit: 1})
+	r, err := NewRanking(Sort{
+		By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, Enum: bound.Enum, NullsLast: bound.NullsLast, Cast: bound.Cast,
+		After: bound.Last, Limit: 1,
+	})
 	return r, err == nil
 }
 
@@ -160,6 +184,9 @@ func (r *Ranking) compare(a, b *rankedEntry) int {
 	c := 0
 	if r.sort.By != "" {
 		c = msgp.Compare(a.by, b.by)
+	}
+	if r.sort.NullsLast && (msgp.KindOf(a.by) == msgp.Nil || msgp.KindOf(b.by) == msgp.Nil) {
+		c = -c
 	}
 	if c == 0 {
 		c = cmp.Or(cmp.Compare(a.Order, b.Order), bytes.Compare(a.Key, b.Key))
@@ -195,7 +222,7 @@ func (r *Ranking) Page() (entries []Entry, next []byte) {
 	last := &entries[len(entries)-1]
 	var by []byte
 	if r.sort.By != "" {
-		by, _ = msgp.FieldPath(last.Value, r.sort.By)
+		by, _ = r.sort.valueIn(last.Value)
 	}
 	if r.sort.hasKeys() {
 		by = r.sort.key(nil, by)

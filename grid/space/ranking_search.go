@@ -79,7 +79,7 @@ func (s *rankSearch) sortedRoute() (best route, found bool) {
 		return best, false
 	}
 	for _, x := range s.sp.indexes {
-		if !x.Ordered || x.last() != s.ranking.sort.By || x.ordersDecimals() != s.ranking.sort.Decimal || found && len(x.Fields) <= len(best.index.Fields) {
+		if !x.Ordered || x.last() != s.ranking.sort.By || !x.serves(&s.ranking.sort) || found && len(x.Fields) <= len(best.index.Fields) {
 			continue
 		}
 		if r, no := x.routeOver(s.sp.seed, s.f, []span{{placedKey(0, place{}), placedKey(0, lastPlace)}}); no == (obstacle{}) {
@@ -120,12 +120,19 @@ func (s *rankSearch) examineOrder(order uint64) bool {
 // walk reads each span of an ordered index from the cursor to the end of the page. Like the other plans,
 // it returns false at the scan limit.
 func (s *rankSearch) walk(r *route) (ok bool) {
-	spans, descending := slices.All(r.spans()), s.ranking.sort.Descending
+	sort, all := &s.ranking.sort, r.spans()
+	if sort.NullsLast {
+		all = withNullsLast(all)
+	}
+	spans, descending := slices.All(all), sort.Descending
 	iterate, direction := r.index.sorted.AscendFrom, 1
 	if descending {
-		spans, iterate, direction = slices.Backward(r.spans()), r.index.sorted.DescendFrom, -1
+		spans, iterate, direction = slices.Backward(all), r.index.sorted.DescendFrom, -1
 	}
-	beyond := func(a, b pairtree.Triple) bool { return slices.Compare(a[:], b[:]) == direction }
+	beyond := func(a, b pairtree.Triple) bool {
+		a, b = sort.inSortOrder(a), sort.inSortOrder(b)
+		return slices.Compare(a[:], b[:]) == direction
+	}
 	for _, p := range spans {
 		from, to := p.ends()
 		if descending {
@@ -136,9 +143,13 @@ func (s *rankSearch) walk(r *route) (ok bool) {
 				from = at
 			}
 		}
+		if beyond(from, to) {
+			continue
+		}
+		low, high := p.ends()
 		ok = true
 		iterate(from, func(t pairtree.Triple) bool {
-			if beyond(t, to) || s.ranking.full() && beyond(t, p.position(s.ranking.heap[0], !descending)) {
+			if slices.Compare(t[:], low[:]) < 0 || slices.Compare(t[:], high[:]) > 0 || s.ranking.full() && beyond(t, p.position(s.ranking.heap[0], !descending)) {
 				return false
 			}
 			ok = s.examineOrder(t[2])

@@ -24,7 +24,9 @@ func (f Field) isNumbered() bool { return f.isDecimal() || f.hasSQLType() }
 func (d *Definition) HasSQLTypes() bool { return slices.ContainsFunc(d.Fields, Field.hasSQLType) }
 
 // converts reports whether partitions convert the writes and filters of the space.
-func (d *Definition) converts() bool { return slices.ContainsFunc(d.Fields, Field.isNumbered) }
+func (d *Definition) converts() bool {
+	return slices.ContainsFunc(d.Fields, Field.isNumbered) || d.HasColumns()
+}
 
 // SQLType returns the SQL of the field at a path, or "".
 func (d *Definition) SQLType(path string) string {

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // Top asks for the first entries of a space by the value of a field instead of
@@ -44,7 +45,7 @@ func (p *Partition) MatchTop(dst []Entry, q *Top) ([]Entry, Code) {
 	if code != OK {
 		return dst, code
 	}
-	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1, decimal: sp.def.declaresDecimal(q.By)}
+	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1, decimal: sp.def.declaresDecimal(q.By), cast: sp.def.Column(q.By).Cast()}
 	if !q.AllowScan {
 		t.examine = q.Limit + min(sp.scanLimit(), 1<<62)
 	}
@@ -112,6 +113,7 @@ type topSearch struct {
 	examine int // entries that may still be examined
 	refused bool
 	decimal bool // the field is one
+	cast    sqltype.Cast
 }
 
 // full reports whether nothing behind what is found is asked for.
@@ -130,7 +132,7 @@ func (t *topSearch) candidate(r arena.Record) (e Entry, value []byte, ok bool) {
 	if ok && t.decimal {
 		value = decimal.Key(nil, value)
 	}
-	return entryOf(r), value, ok
+	return entryOf(r), t.cast.Key(nil, value), ok
 }
 
 // walk reads the index place by place.

@@ -145,7 +145,7 @@ func having(def *space.Definition, u *space.Constraint, names []string, values [
 	}
 	all, err := predicate.And(tests...)
 	if err == nil {
-		all, err = def.BindCondition(all)
+		all, err = def.Unmarked().BindCondition(all)
 	}
 	if err != nil {
 		return nil, err

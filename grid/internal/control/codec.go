@@ -111,23 +111,34 @@ func spaceID(d *codec.Decoder) space.ID { return space.ID(d.Uint(uint64(^space.I
 // sqlTypeFollows marks the type of a field that has an SQL type too. It needs space.LevelConstraints.
 const sqlTypeFollows = 0x80
 
+// markFollows does so for the mark of a column, which comes last. It needs space.LevelColumns.
+const markFollows = 0x40
+
 func putField(e *codec.Encoder, f *space.Field) {
 	e.String(f.Path)
+	first := byte(f.Type)
+	if f.Column != "" {
+		first |= markFollows
+	}
 	if f.SQL == "" {
-		e.Byte(byte(f.Type))
+		e.Byte(first)
 	} else {
-		e.Byte(byte(f.Type) | sqlTypeFollows)
+		e.Byte(first | sqlTypeFollows)
 		e.String(f.SQL)
 	}
 	if f.Type == predicate.Decimal {
 		e.Byte(f.Precision)
 		e.Byte(f.Scale)
 	}
+	if f.Column != "" {
+		e.String(f.Column)
+	}
 }
 
 func field(d *codec.Decoder) space.Field {
 	f := space.Field{Path: d.String(space.MaxNameBytes), Type: predicate.Type(d.Byte())}
-	if f.Type&sqlTypeFollows != 0 {
+	marked := f.Type&markFollows != 0
+	if f.Type &^= markFollows; f.Type&sqlTypeFollows != 0 {
 		f.Type, f.SQL = f.Type&^sqlTypeFollows, d.String(space.MaxExtraBytes)
 		if f.SQL == "" {
 			f.Type |= sqlTypeFollows // an unknown type, which the alteration refuses
@@ -135,6 +146,11 @@ func field(d *codec.Decoder) space.Field {
 	}
 	if f.Type == predicate.Decimal {
 		f.Precision, f.Scale = d.Byte(), d.Byte()
+	}
+	if marked {
+		if f.Column = d.String(space.MaxNameBytes); f.Column == "" {
+			f.Type |= markFollows // an unknown type too
+		}
 	}
 	return f
 }

@@ -127,6 +127,9 @@ func missingFields(l *typed.Layout, def, wanted *space.Definition) (missing []sp
 		i := slices.IndexFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path })
 		switch {
 		case i < 0, f.Type == predicate.Decimal && def.Fields[i].Type == predicate.Any, lacksSQLType(def, def.Fields[i], f):
+			if i >= 0 && def.Fields[i].Type == f.Type {
+				f.Column = def.Fields[i].Column
+			}
 			missing = append(missing, f)
 		case f.Type == predicate.Decimal && def.Fields[i].Type != predicate.Decimal:
 			return nil, &control.Error{

@@ -134,6 +134,9 @@ func (h *Handle) queryGroup(ctx context.Context, q rpc.Match, o QueryOptions, li
 
 // NeedLevelFor rejects an encoded condition that some members may not be able to decode.
 func (h *Handle) NeedLevelFor(ctx context.Context, condition []byte) error {
+	if predicate.HasCasts(condition) {
+		return h.NeedLevel(ctx, space.LevelColumns, "a cast of a column")
+	}
 	if predicate.HasDecimals(condition) {
 		return h.NeedLevel(ctx, space.LevelDecimal, "a comparison of decimals")
 	}

@@ -16,8 +16,13 @@ func (h *Handle) needLevelOfTypes(ctx context.Context, fields []space.Field) err
 		if err := sqltype.Type(f.SQL).Check(); f.SQL != "" && err != nil { // a longer one could not be decoded
 			return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("field %s: %v", f.Path, err)}
 		}
+		if !sqltype.Mark(f.Column).Known() {
+			return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("field %s: %.64q is no kind of column", f.Path, f.Column)}
+		}
 	}
 	switch def := (space.Definition{Fields: fields}); {
+	case def.HasColumns():
+		return h.NeedLevel(ctx, space.LevelColumns, "the mark of a column")
 	case def.HasSQLTypes():
 		return h.NeedLevel(ctx, space.LevelConstraints, "an SQL type")
 	case def.HasDecimals():

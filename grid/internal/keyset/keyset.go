@@ -45,6 +45,9 @@ func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Qu
 	q.Sort.By, q.Sort.Descending = strings.CutPrefix(orderBy, "-")
 	if current != nil {
 		_, q.Sort.Decimal = current.Decimal(q.Sort.By)
+		if err := q.bindColumn(current.Column(q.Sort.By)); err != nil {
+			return nil, err
+		}
 		if err := q.bindSQLType(sqltype.Type(current.SQLType(q.Sort.By))); err != nil {
 			return nil, err
 		}
@@ -80,6 +83,17 @@ func (q *Query) bindSQLType(t sqltype.Type) error {
 	return nil
 }
 
+func (q *Query) bindColumn(c sqltype.Column) error {
+	if !c.Ordered() {
+		return &space.Error{
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: field %s is of type %s, which the grid cannot order as SQL does", q.def.Name, q.Sort.By, c.Name()),
+			Hint: c.Hint(q.Sort.By),
+		}
+	}
+	q.Sort.NullsLast, q.Sort.Cast = c.Mark != "", uint8(c.Cast())
+	return nil
+}
+
 func (q *Query) checkField() error {
 	by := q.Sort.By
 	lower := strings.ToLower(by)
@@ -102,6 +116,9 @@ func (q *Query) Cursor(position []byte) string {
 	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s%s", q.def.Name, q.orderBy, position, q.Sort.Enum))
 	if q.Sort.Decimal { // a cursor from before the declaration is a position in another order
 		sum = ^sum
+	}
+	if q.Sort.NullsLast { // so is one from before the mark
+		sum += 1 + uint32(q.Sort.Cast)
 	}
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(slices.Clip(position), sum))
 }

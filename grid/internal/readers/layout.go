@@ -153,6 +153,9 @@ func alteration(def *space.Definition, before, after []space.Field) *cluster.Alt
 	}
 	for _, now := range after {
 		if complete && find(before, now.Path) == nil && find(def.Fields, now.Path) == nil {
+			if !def.HasColumns() {
+				now.Column = ""
+			}
 			c.AddFields = append(c.AddFields, now)
 		}
 	}

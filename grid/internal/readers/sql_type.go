@@ -7,13 +7,17 @@ import (
 )
 
 // followedField returns what a space should declare for a column whose derived field has changed from old to now. A space
-// without SQL types gets none unasked, and one that an operator has chosen stays. The labels of an enum always follow.
+// without SQL types gets none unasked, and one that an operator has chosen stays. The same holds for the mark of a column.
+// The labels of an enum always follow.
 func followedField(def *space.Definition, have, old, now space.Field) space.Field {
 	isEnum := func(f space.Field) bool { return sqltype.Type(f.SQL).Kind() == sqltype.Enum }
 	switch {
 	case now.Type != old.Type, isEnum(have) && isEnum(now):
 	case have.SQL != old.SQL, !def.HasSQLTypes():
 		now.SQL = have.SQL
+	}
+	if have.Column == "" || have.Column != old.Column && now.Type == old.Type {
+		now.Column = have.Column
 	}
 	return now
 }

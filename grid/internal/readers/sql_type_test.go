@@ -27,3 +27,25 @@ func TestSQLTypesFollowOnlyWhereDeclared(t *testing.T) {
 		}
 	}
 }
+
+// A field gets no mark by an upgrade, and keeps one that an operator has chosen. Otherwise the mark follows its column.
+func TestMarksFollowOnlyWhereDeclared(t *testing.T) {
+	t.Parallel()
+	of := func(mark string) []space.Field {
+		return []space.Field{{Path: "f", Type: predicate.String, Column: mark}}
+	}
+	added := space.Field{Path: "g", Column: "real"}
+	for _, c := range []struct {
+		have, before string
+		after, want  []space.Field
+	}{
+		{have: "", before: "", after: of("collated")},
+		{have: "", before: "", after: append(of("collated"), added), want: []space.Field{{Path: "g"}}},
+		{have: "plain", before: "collated", after: of("ascii")},
+		{have: "collated", before: "collated", after: append(of("ascii"), added), want: append(of("ascii"), added)},
+	} {
+		if got := alteration(&space.Definition{Fields: of(c.have)}, of(c.before), c.after).AddFields; !slices.Equal(got, c.want) {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -19,11 +20,14 @@ func appendSort(dst []byte, s *space.Sort) []byte {
 	}
 	dst = wire.AppendBool(wire.AppendString(dst, s.By), s.Descending)
 	dst = binary.AppendUvarint(wire.AppendBytes(dst, s.After), uint64(s.Limit))
-	if s.Decimal || s.Enum != "" { // earlier releases refuse the byte
+	if s.Decimal || s.Enum != "" || s.NullsLast { // earlier releases refuse the byte
 		dst = wire.AppendBool(dst, s.Decimal)
 	}
-	if s.Enum != "" {
+	if s.Enum != "" || s.NullsLast {
 		dst = wire.AppendString(dst, s.Enum)
+	}
+	if s.NullsLast {
+		dst = binary.AppendUvarint(dst, uint64(s.Cast))
 	}
 	return dst
 }
@@ -40,6 +44,9 @@ func parseSort(p *wire.Parser) *space.Sort {
 	s.Limit, s.Decimal = int(limit), p.Len() > 0 && p.Bool()
 	if p.Len() > 0 {
 		s.Enum = p.String(space.MaxExtraBytes)
+	}
+	if p.Len() > 0 {
+		s.NullsLast, s.Cast = true, uint8(min(p.Uvarint(), math.MaxUint8)) // a ranking refuses an unknown one
 	}
 	return s
 }

@@ -68,10 +68,10 @@ func withDigits(parsed any, a gocodec.Argument) any {
 	return parsed
 }
 
-// BindDecimals makes a filter exact for the decimal fields of a space, whose definition may be nil. It comes
+// BindDecimals makes a filter exact for the decimal fields and the columns of a space, whose definition may be nil. It comes
 // before any other binding, which would look at the Go types of those fields, and lose digits.
 func BindDecimals(def *space.Definition, f Filter) Filter {
-	if def == nil || !def.HasDecimals() {
+	if def == nil || !def.HasDecimals() && !def.HasColumns() {
 		return f
 	}
 	switch f := f.(type) {
@@ -86,9 +86,12 @@ func BindDecimals(def *space.Definition, f Filter) Filter {
 }
 
 func (c Condition) withDecimals(def *space.Definition) Condition {
-	if c.err == nil && c.p != nil && def != nil {
+	if c.err != nil || c.p == nil || def == nil {
+		return c
+	}
+	if c.p, c.err = def.BindColumns(c.p); c.err == nil && def.HasDecimals() {
 		decimals := *def
-		if def.HasSQLTypes() { // they are bound after the arguments
+		if def.HasSQLTypes() || def.HasColumns() { // SQL types are bound after the arguments
 			decimals.Fields = declared.SQLAtLevel(def.Fields, space.LevelDecimal)
 		}
 		c.p, c.err = decimals.BindCondition(c.p)

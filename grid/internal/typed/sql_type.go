@@ -66,7 +66,7 @@ func withSQLTypes(def *space.Definition, others constantBinder) constantBinder {
 
 // bindSQLTypes makes a filter, whose arguments are bound, compare the SQL types of a space. def may be nil.
 func bindSQLTypes(def *space.Definition, f Filter) Filter {
-	if f == nil || def == nil || !def.HasSQLTypes() {
+	if f == nil || def == nil || !def.HasSQLTypes() && !def.HasColumns() {
 		return f
 	}
 	template, condition, err := f.parts()

@@ -27,6 +27,7 @@ type decimalPath struct {
 // what the grid cannot compute for an SQL type. Package grid calls it.
 func (s *Spec) Bind(def *space.Definition) {
 	s.bindSQLTypes(def)
+	s.bindMarks(def)
 	s.decimals = nil
 	for _, f := range def.Fields {
 		reads := func(c Column) bool { return c.Path == f.Path && c.Func != FuncCount }
@@ -39,10 +40,18 @@ func (s *Spec) Bind(def *space.Definition) {
 // BindHaving returns a condition on the rows of a bound specification that is exact for their decimals and SQL
 // types. The error is a *space.Error, for a value that is compared with what is not of its type.
 func (s *Spec) BindHaving(having *predicate.Predicate) (*predicate.Predicate, error) {
-	having, err := having.WithDecimals(func(path string) bool {
-		steps, err := predicate.SplitPath(path)
-		return err == nil && len(steps) == 1 && s.showsDecimal(steps[0])
+	having, err := having.WithColumns(func(path string) sqltype.Column {
+		if steps, err := predicate.SplitPath(path); err == nil && len(steps) == 1 {
+			return s.shownMarked(steps[0])
+		}
+		return sqltype.Column{}
 	})
+	if err == nil {
+		having, err = having.WithDecimals(func(path string) bool {
+			steps, err := predicate.SplitPath(path)
+			return err == nil && len(steps) == 1 && s.showsDecimal(steps[0])
+		})
+	}
 	if err == nil && len(s.sqlTypes) > 0 {
 		having, err = having.WithSQLTypes(func(path string) string {
 			if steps, err := predicate.SplitPath(path); err == nil && len(steps) == 1 {
@@ -78,13 +87,16 @@ func (s *Spec) showsDecimal(name string) bool {
 
 // comparer returns the order of the column or the group of a name.
 func (s *Spec) comparer(name string) func(a, b []byte) int {
+	path, compare := name, s.shownMarked(name).Cast().Compare
+	if i := slices.IndexFunc(s.Columns, func(c Column) bool { return c.Title() == name }); i >= 0 {
+		path = s.Columns[i].Path
+	}
 	if s.showsDecimal(name) {
-		return decimal.CompareValues
+		compare = decimal.CompareValues
+	} else if t := s.shownSQLType(name); t.Kind() == sqltype.Enum {
+		compare = t.Compare
 	}
-	if t := s.shownSQLType(name); t.Kind() == sqltype.Enum {
-		return t.Compare
-	}
-	return msgp.Compare
+	return func(a, b []byte) int { return s.placingNulls(path, a, b, compare(a, b)) }
 }
 
 // compareAt orders two values of a path.
@@ -94,6 +106,9 @@ func (s *Spec) compareAt(path string, a, b []byte) int {
 	}
 	if t := s.sqlTypeAt(path); t != "" && t.Kind() == sqltype.Enum {
 		return t.Compare(a, b)
+	}
+	if cast := s.castAt(path); cast != sqltype.NoCast {
+		return cast.Compare(a, b)
 	}
 	return msgp.Compare(a, b)
 }
@@ -128,6 +143,10 @@ func (s *Spec) readDecimals(d *decoder) {
 // plainAt is plain for the value of a path, which may be a decimal.
 func (p *Partial) plainAt(path string, v []byte) []byte {
 	t := p.spec.decimalAt(path)
+	if cast := p.spec.castAt(path); cast.IsFloat() {
+		p.room = append(p.room[:0], cast.Printed(p.room[:0], v)...)
+		return p.room
+	}
 	if t == nil {
 		return p.plain(v)
 	}

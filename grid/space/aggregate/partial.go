@@ -136,6 +136,9 @@ func (p *Partial) take(c *Column, x *cell, v, key, fields []byte) error {
 		if p.spec.decimalAt(c.Path) != nil {
 			return p.sumDecimal(c, x, v, key)
 		}
+		if msgp.KindOf(v) == msgp.String { // the column of a float has -0 as text
+			v = p.spec.castAt(c.Path).Printed(nil, v)
+		}
 		return p.sum(c, x, v, key)
 	case FuncMin, FuncMax:
 		x.n++

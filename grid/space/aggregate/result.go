@@ -236,7 +236,7 @@ func (s *Spec) compareKeys(a, b []byte) int {
 		v, x = cut(x)
 		w, y = cut(y)
 		if order := s.compareAt(path, v, w); order != 0 {
-			return order
+			return s.placingNulls(path, v, w, order)
 		}
 	}
 	return bytes.Compare(a, b)

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"strings"
@@ -143,13 +144,16 @@ type Spec struct {
 	// Top and Bottom left out. nil keeps all.
 	Having Condition
 	// OrderBy puts rows in order; nil, and equal rows, are in the order of the
-	// groups' values, ascending, null first.
+	// groups' values, ascending, null first. For a field that is marked as
+	// a column of a table, null is the greatest value.
 	OrderBy []Order
 	// Limit cuts the answer behind so many rows. 0 is all.
 	Limit int
 
 	decimals []decimalPath // see Bind
 	sqlTypes []sqlPath
+	marked   []markedPath
+	casts    []castPath
 }
 
 // Validate reports what is wrong with s, or nil.
@@ -191,7 +195,7 @@ func (s *Spec) Validate() error {
 			return invalid("", "ordered by %q, which is a list of entries", o.Name)
 		}
 	}
-	return s.checkSQLTypes()
+	return cmp.Or(s.checkMarks(), s.checkSQLTypes())
 }
 
 func (c *Column) validate() error {

@@ -80,10 +80,10 @@ func (s *Spec) enums() []sqlPath {
 	return slices.DeleteFunc(slices.Clone(s.sqlTypes), func(x sqlPath) bool { return x.of.Kind() != sqltype.Enum })
 }
 
-// appendTypes appends the optional last parts of a specification: its decimals, and then its enums.
+// appendTypes appends the optional last parts of a specification: its decimals, its enums and its casts.
 func (s *Spec) appendTypes(dst []byte) []byte {
 	enums := s.enums()
-	if len(enums) == 0 {
+	if len(enums)+len(s.casts) == 0 {
 		return s.appendDecimals(dst)
 	}
 	if len(s.decimals) == 0 {
@@ -93,7 +93,7 @@ func (s *Spec) appendTypes(dst []byte) []byte {
 	for _, x := range enums {
 		dst = appendBytes(appendBytes(dst, x.path), string(x.of))
 	}
-	return dst
+	return s.appendCasts(dst)
 }
 
 func (s *Spec) readTypes(d *decoder) {
@@ -109,7 +109,7 @@ func (s *Spec) readTypes(d *decoder) {
 			d.fail()
 		}
 	}
-	if len(s.sqlTypes) == 0 {
-		d.fail()
+	if len(s.sqlTypes) == 0 || len(d.b) > 0 {
+		s.readCasts(d)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // Bound is a necessary condition that a predicate puts on one field: what
@@ -31,7 +32,13 @@ type Bound struct {
 // Paths gives it. It is false if it demands nothing that an index could use.
 // The parts of an `and` are intersected; an `or` demands what covers all its
 // parts, if each demands something.
-func (p *Predicate) Bound(path string) (Bound, bool) { return p.root.bound(path, false) }
+func (p *Predicate) Bound(path string) (Bound, bool) { return p.root.bound(path, indexKeys{}) }
+
+// indexKeys says what an index holds in place of the stored values of a field, if anything.
+type indexKeys struct {
+	decimal bool
+	cast    sqltype.Cast
+}
 
 // Admits reports whether the bound holds for an encoded canonical value.
 func (b Bound) Admits(v []byte) bool {
@@ -55,24 +62,28 @@ func (b Bound) Admits(v []byte) bool {
 // compareSpelled is the order of values, and of bytes among equal ones.
 func compareSpelled(a, b []byte) int { return cmp.Or(msgp.Compare(a, b), bytes.Compare(a, b)) }
 
-func (c *cond) bound(name string, decimal bool) (Bound, bool) {
+func (c *cond) bound(name string, keys indexKeys) (Bound, bool) {
 	switch c.op {
 	case opNever:
 		return nothing(), true
 	case opAnd:
-		return c.boundOfAll(name, decimal)
+		return c.boundOfAll(name, keys)
 	case opOr:
-		return c.boundOfAny(name, decimal)
+		return c.boundOfAny(name, keys)
 	}
 	switch {
 	case c.left.op != termField || c.left.path.name != name:
 		return Bound{}, false
 	case c.op == opNotNull:
 		return Bound{Low: encodedNull, LowOpen: true}, true
-	case c.left.decimal != decimal:
+	case c.left.decimal != keys.decimal:
 		return Bound{}, false
-	case decimal:
+	case keys.decimal:
 		return c.decimalBound()
+	case keys.cast != sqltype.NoCast:
+		return c.castBound(keys.cast)
+	case c.left.cast != sqltype.NoCast:
+		return Bound{}, false
 	}
 	switch c.op {
 	case opIn:
@@ -87,9 +98,9 @@ func (c *cond) bound(name string, decimal bool) (Bound, bool) {
 	return Bound{}, false
 }
 
-func (c *cond) boundOfAll(name string, decimal bool) (all Bound, some bool) {
+func (c *cond) boundOfAll(name string, keys indexKeys) (all Bound, some bool) {
 	for i := range c.kids {
-		b, ok := c.kids[i].bound(name, decimal)
+		b, ok := c.kids[i].bound(name, keys)
 		if ok && some {
 			b = intersect(all, b)
 		}
@@ -100,9 +111,9 @@ func (c *cond) boundOfAll(name string, decimal bool) (all Bound, some bool) {
 	return all, some
 }
 
-func (c *cond) boundOfAny(name string, decimal bool) (hull Bound, all bool) {
+func (c *cond) boundOfAny(name string, keys indexKeys) (hull Bound, all bool) {
 	for i := range c.kids {
-		b, ok := c.kids[i].bound(name, decimal)
+		b, ok := c.kids[i].bound(name, keys)
 		if !ok {
 			return Bound{}, false
 		}

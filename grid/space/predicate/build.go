@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // The constructors of this file are the only source of conditions and terms.
@@ -205,6 +206,9 @@ func calculation(op termOp, kids ...term) (term, *Error) {
 		}
 	}
 	t := term{op: op, kids: kids}
+	if slices.ContainsFunc(kids, func(kid term) bool { return kid.cast != sqltype.NoCast }) {
+		t.cast = sqltype.AsDouble
+	}
 	if !constant {
 		return t, nil
 	}

@@ -1,6 +1,10 @@
 package predicate
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+)
 
 // Cost returns a bound on the work for one entry, in steps of roughly the same
 // size: finding a field in its map, comparing, computing, halving a list.
@@ -21,6 +25,7 @@ type measure struct {
 	nodes, depth, cost int
 	extended           bool // see Extended
 	decimal            bool // see HasDecimals
+	cast               bool // see HasCasts
 	strayDecimal       bool // a decimal term is in a leaf that compares no numbers
 }
 
@@ -54,6 +59,7 @@ func (m *measure) term(t *term, level int) {
 		return
 	case termField:
 		m.cost += len(t.path.steps) - 1 // the node itself counts one
+		m.cast = m.cast || t.cast != sqltype.NoCast
 	case termConstant:
 		m.cost-- // it is there already
 	default:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // A leaf is decimal if it compares exact decimal numbers. All its terms are then marked as decimal: its
@@ -110,7 +111,7 @@ func (t term) asDecimal() (term, *Error) {
 	case t.decimal:
 		return t, nil
 	case t.op == termField:
-		return term{op: termField, path: t.path, decimal: true}, nil
+		return t.decimalField(), nil
 	case t.op != termConstant:
 		return decimalCalculation(t.op, t.kids)
 	case t.exact != nil:
@@ -123,6 +124,15 @@ func (t term) asDecimal() (term, *Error) {
 		return term{}, refuse(decimalHint, "%s is no decimal: %v", excerpt(w.b.String()), err)
 	}
 	return decimalConstant(n), nil
+}
+
+// decimalField marks a field as decimal. Of the casts it keeps that of a numeric.
+func (t term) decimalField() term {
+	field := term{op: termField, path: t.path, decimal: true}
+	if t.cast == sqltype.AsNumeric {
+		field.cast = t.cast
+	}
+	return field
 }
 
 func decimalLiteral(text string) (term, *Error) {
@@ -154,7 +164,9 @@ func decimalCalculation(op termOp, operands []term) (_ term, err *Error) {
 		if t.kids[i], err = operands[i].asDecimal(); err != nil {
 			return term{}, err
 		}
-		constant = constant && t.kids[i].op == termConstant
+		if constant = constant && t.kids[i].op == termConstant; t.kids[i].cast != sqltype.NoCast {
+			t.cast = sqltype.AsDouble
+		}
 	}
 	if !constant {
 		return t, nil
@@ -239,7 +251,9 @@ func decimalMembership(left term, members []term) (c cond, err *Error) {
 
 // DecimalBound is Bound for an index on a decimal field. Its values are not stored ones, but the keys by
 // which the grid orders decimals.
-func (p *Predicate) DecimalBound(path string) (Bound, bool) { return p.root.bound(path, true) }
+func (p *Predicate) DecimalBound(path string) (Bound, bool) {
+	return p.root.bound(path, indexKeys{decimal: true})
+}
 
 // decimalBound is the bound of a decimal leaf on its field.
 func (c *cond) decimalBound() (Bound, bool) {
@@ -285,6 +299,8 @@ func (p *parser) decimalField() (expr, *Error) {
 	if err == nil && e.term.op != termField {
 		err = placed(refuse("write decimal(price), or decimal '12.50' for a constant", "decimal( takes a field"), e.at)
 	}
-	e.term.decimal = true
+	if err == nil {
+		e.term = e.term.decimalField()
+	}
 	return e, err
 }

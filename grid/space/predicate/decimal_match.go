@@ -12,6 +12,9 @@ func (c *cond) holdsOfDecimals(e *entry) bool {
 		n, err := decimal.FromValue(e.locate(c.left.path))
 		return err == nil && c.op.accepts(n.Compare(c.right.exact.number))
 	}
+	if c.left.readsNonFinite(e) || c.right.readsNonFinite(e) {
+		return c.holdsOfNonFinite(e)
+	}
 	left, known := c.left.fraction(e)
 	switch {
 	case c.op == opIsNull, c.op == opNotNull:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // The encoding is one byte of version and the condition. A condition is its
@@ -28,6 +29,14 @@ const decimalVersion = 3
 
 // HasDecimals reports whether an encoded predicate compares decimals. Releases before 0.6 cannot decode it.
 func HasDecimals(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == decimalVersion }
+
+// castVersion replaces all of them if a field of the predicate has a cast.
+const castVersion = 4
+
+// HasCasts reports whether an encoded predicate has been bound to the columns of a table in a way that needs level 24.
+//
+// Deprecated: It is internal to the grid.
+func HasCasts(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == castVersion }
 
 // Append appends the encoding of the predicate, at most MaxEncoded bytes.
 // Predicates whose normal forms are the same have the same bytes: so have
@@ -65,7 +74,11 @@ func (t *term) append(dst []byte) []byte {
 	if t.op == termNone {
 		return dst
 	}
-	dst = append(dst, byte(t.op))
+	if t.op == termField && t.cast != sqltype.NoCast {
+		dst = append(dst, byte(termCast), byte(t.cast))
+	} else {
+		dst = append(dst, byte(t.op))
+	}
 	switch t.op {
 	case termField:
 		dst = msgp.AppendUint(dst, uint64(len(t.path.steps)))
@@ -90,7 +103,7 @@ func Decode(b []byte) (*Predicate, error) {
 	if len(b) > MaxEncoded {
 		return nil, placed(refuse("", "an encoding of %d bytes, more than %d", len(b), MaxEncoded), 0)
 	}
-	if len(b) == 0 || b[0] < version || b[0] > decimalVersion {
+	if len(b) == 0 || b[0] < version || b[0] > castVersion {
 		return nil, placed(refuse("encode it with Append of this version", "no predicate, or one of another version"), 0)
 	}
 	d := decoder{b: bytes.Clone(b), pos: 1}
@@ -257,6 +270,8 @@ func (d *decoder) term(level int) (term, *Error) {
 	case termField:
 		p, err := d.path()
 		return term{op: op, path: p, decimal: d.decimal}, err
+	case termCast:
+		return d.castField()
 	case termConstant:
 		v, err := d.constant()
 		if d.decimal && err == nil {

@@ -24,7 +24,9 @@ func (p *parser) like(left term) (cond, *Error) {
 	if open {
 		return beginning(left, fixed)
 	}
-	return comparison(opEq, left, fixed)
+	c, err := comparison(opEq, left, fixed)
+	c.wholePattern = c.op == opEq
+	return c, err
 }
 
 func (p *parser) ilike(left term) (cond, *Error) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // numberRoom holds the encoding of a computed number.
@@ -56,10 +57,13 @@ func (c *cond) holds(e *entry) bool {
 	case opNever:
 		return false
 	case opAny, opNotAny:
-		return c.holdsOfElements(e.locate(c.left.path))
+		return c.holdsOfElements(c.left.cast.Key(nil, e.locate(c.left.path)))
 	}
 	if c.left.decimal {
 		return c.holdsOfDecimals(e)
+	}
+	if c.left.cast|c.right.cast != sqltype.NoCast {
+		return c.holdsOfCasts(e)
 	}
 	// Most leaves compare a field with a constant; they need no room.
 	if c.left.op == termField && c.right.op == termConstant {

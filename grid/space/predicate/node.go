@@ -2,6 +2,7 @@ package predicate
 
 import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // condOp is what a condition asks. The numbers are part of the encoding: never
@@ -83,6 +84,8 @@ type cond struct {
 	exact *exactMembers // of a decimal in, and of an in whose members have digits
 
 	element *cond // of any: its paths start at an element of the list
+	// wholePattern is set if an equality was written as a like. It is not encoded.
+	wholePattern bool
 }
 
 // termOp is how a term gets its value. Part of the encoding, as condOp is.
@@ -98,12 +101,16 @@ const (
 	termDiv      termOp = 37
 	termMod      termOp = 38
 	termNeg      termOp = 39
+
+	// termCast and the cast replace termField in the encoding of a field that has one.
+	termCast termOp = 40
 )
 
 // term is a value: of a field, a constant, or computed. It is immutable.
 type term struct {
 	op      termOp
 	decimal bool           // see decimal.go
+	cast    sqltype.Cast   // of a field, and AsDouble of arithmetic that has such a field: see cast.go
 	exact   *exactConstant // of a decimal constant, and of one whose value is not its digits
 	path    *path          // of a field
 	value   []byte         // of a constant: canonical, never null

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 var (
@@ -180,6 +181,8 @@ func (p *parser) field() (expr, *Error) {
 		return p.descend(p.anyElement)
 	case p.symbol("(") && len(steps) == 1 && strings.EqualFold(steps[0], "decimal"):
 		return p.descend(p.decimalField)
+	case p.symbol("(") && len(steps) == 1 && sqltype.CastNamed(steps[0]) != sqltype.NoCast:
+		return p.descend(func() (expr, *Error) { return p.castField(sqltype.CastNamed(steps[0])) })
 	case p.symbol("("):
 		return expr{}, placed(refuse("compare the field itself; ilike ignores case; "+timeHint, "%s( looks like a function; there are none", excerpt(steps[len(steps)-1])), p.tok.at)
 	case p.symbol("["):

@@ -55,6 +55,8 @@ func finish(root cond) (*Predicate, *Error) {
 	}
 	encoding := root.append(append(make([]byte, 0, usualEncoded), version))
 	switch {
+	case m.cast:
+		encoding[0] = castVersion
 	case m.decimal:
 		encoding[0] = decimalVersion
 	case m.extended:

@@ -209,7 +209,7 @@ func (b *sqlBinder) ordering(l *sqlLeaf) (cond, *Error) {
 	case l.of.Kind() == sqltype.Enum:
 		b.changed = true
 		return oneOf(l.left, labelsWhere(l.of, op, stored))
-	case l.of.Kind() == sqltype.Date && !sqltype.SortsAsText(stored):
+	case l.of.Kind() == sqltype.Date && !sqltype.SortsAsText(stored) && l.left.cast != sqltype.AsDate:
 		return cond{}, l.refuse("use =", "which the grid orders only within the years 1 to 9999")
 	case !exact && op == opGe:
 		op = opGt

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // String returns the predicate as text, in normal form, which Parse reads back
@@ -102,6 +103,10 @@ func (w *writer) term(t *term, binding int) {
 	case termField:
 		if t.decimal {
 			w.b.WriteString("decimal(")
+			defer w.b.WriteByte(')')
+		}
+		if t.cast != sqltype.NoCast {
+			w.b.WriteString(t.cast.String() + "(")
 			defer w.b.WriteByte(')')
 		}
 		w.path(t.path)

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // maxDimensions is PostgreSQL's limit for an array.
@@ -30,7 +31,7 @@ func (t *Type) appendDimension(dst, text []byte, depth int) (out, rest []byte, e
 			items, rest, err = t.appendDimension(items, rest, depth+1)
 		} else {
 			var element []byte
-			switch element, rest = cutElement(rest, t.delimiter); {
+			switch element, rest = sqltype.CutElement(rest, t.delimiter); {
 			case element != nil && t.kind == kindJSONB:
 				items = appendDocument(items, element, depth)
 			case element != nil && t.kind == kindArray: // a domain over an array: a list would read as a dimension
@@ -48,31 +49,6 @@ func (t *Type) appendDimension(dst, text []byte, depth int) (out, rest []byte, e
 		return dst, nil, errArraySyntax
 	}
 	return append(msgp.AppendArrayHeader(dst, count), items...), rest[1:], nil
-}
-
-// cutElement splits off the first element of an array literal and unquotes it. NULL is nil.
-func cutElement(text []byte, delimiter byte) (element, rest []byte) {
-	if text[0] != '"' {
-		end := 0
-		for end < len(text) && text[end] != delimiter && text[end] != '}' {
-			end++
-		}
-		if string(text[:end]) == "NULL" {
-			return nil, text[end:]
-		}
-		return text[:end], text[end:]
-	}
-	element = []byte{}
-	for i := 1; i < len(text); i++ {
-		if text[i] == '"' {
-			return element, text[i+1:]
-		}
-		if text[i] == '\\' && i+1 < len(text) {
-			i++
-		}
-		element = append(element, text[i])
-	}
-	return element, nil
 }
 
 // appendArrayText appends the array literal for a list. The server checks that it is rectangular.

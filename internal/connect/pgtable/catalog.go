@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // ErrNoTable is returned when the database has no table or view of the given name.
@@ -70,6 +73,8 @@ type Column struct {
 	AlwaysIdentity bool
 	// CanSelect, CanInsert and CanUpdate are the privileges of the current role.
 	CanSelect, CanInsert, CanUpdate bool
+
+	collation sqltype.Mark // empty for a type without one
 }
 
 // Index is an index of a table.
@@ -96,7 +101,7 @@ WHERE c.oid = to_regclass($1) AND c.relkind IN ('r', 'p', 'v', 'm', 'f') GROUP B
 SELECT attname::text, atttypid, atttypmod, attnotnull,
 	attgenerated = '' AND (atthasdef OR attidentity <> '' OR t.typdefaultbin IS NOT NULL), attgenerated <> '', attidentity = 'a',
 	has_column_privilege(attrelid, attnum, 'SELECT'), has_column_privilege(attrelid, attnum, 'INSERT'),
-	has_column_privilege(attrelid, attnum, 'UPDATE')
+	has_column_privilege(attrelid, attnum, 'UPDATE'), (` + collationSelect + `attcollation)
 FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`
 
 	indexesQuery = `
@@ -165,7 +170,9 @@ func describe(ctx context.Context, db Querier, quoted string) (*Table, error) {
 	b.Queue(columnsQuery, quoted).Query(func(rows pgx.Rows) (err error) {
 		t.Columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Column, error) {
 			c := Column{Type: &Type{}}
-			err := row.Scan(&c.Name, &c.Type.OID, &c.Type.Modifier, &c.NotNull, &c.Default, &c.Generated, &c.AlwaysIdentity, &c.CanSelect, &c.CanInsert, &c.CanUpdate)
+			var collation pgtype.Text
+			err := row.Scan(&c.Name, &c.Type.OID, &c.Type.Modifier, &c.NotNull, &c.Default, &c.Generated, &c.AlwaysIdentity, &c.CanSelect, &c.CanInsert, &c.CanUpdate, &collation)
+			c.collation = sqltype.Mark(collation.String)
 			return c, err
 		})
 		return err
@@ -200,7 +207,13 @@ func DescribeQuery(ctx context.Context, conn *pgx.Conn, query string) (*Table, e
 		if t.Column(f.Name) != nil {
 			return nil, fmt.Errorf("the query has two columns named %s; rename one with AS", f.Name)
 		}
-		t.Columns = append(t.Columns, Column{Name: f.Name, Type: &Type{OID: f.DataTypeOID, Modifier: f.TypeModifier}, CanSelect: true})
+		var collation pgtype.Text
+		if err := conn.QueryRow(ctx, resultCollationQuery, f.TableOID, int16(f.TableAttributeNumber), f.DataTypeOID).Scan(&collation); err != nil {
+			return nil, fmt.Errorf("collation of column %s: %w", f.Name, err)
+		}
+		t.Columns = append(t.Columns, Column{
+			Name: f.Name, Type: &Type{OID: f.DataTypeOID, Modifier: f.TypeModifier}, CanSelect: true, collation: sqltype.Mark(collation.String),
+		})
 	}
 	err = t.resolveTypes(ctx, conn, nil)
 	return t, err
@@ -238,13 +251,16 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 			return nil, err
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
-		t.limit, t.sql = b.limit, b.sql
+		t.limit, t.sql, t.mark = b.limit, b.sql, b.mark
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, read, element, modifier); err != nil {
 			return nil, err
 		}
 		if t.element.Supported() {
 			t.kind, t.sql = kindArray, listOf(t.element)
+			if t.sql.Comparable() || t.element.mark == sqltype.MarkCaseless {
+				t.mark = t.element.mark
+			}
 		}
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
@@ -260,7 +276,7 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 		t.kind = kindOther // enums, ranges and the types of extensions
 	}
 	if class != 'd' && element == 0 {
-		t.sql = sqlTypeOf(&r, t.kind)
+		t.sql, t.mark = sqlTypeOf(&r, t.kind), markOf(&r, t.kind)
 	}
 	return t, nil
 }

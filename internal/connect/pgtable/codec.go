@@ -136,7 +136,7 @@ func (c *Codec) Definition(name string) space.Definition {
 			if strings.ContainsAny(path, `."`) {
 				path = column.SQL()
 			}
-			def.Fields = append(def.Fields, column.Type.Field(path))
+			def.Fields = append(def.Fields, column.field(path))
 		}
 		declared.FitDerived(def.Fields)
 	}

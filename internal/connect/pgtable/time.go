@@ -1,7 +1,6 @@
 package pgtable
 
 import (
-	"bytes"
 	"errors"
 	"regexp"
 	"strings"
@@ -22,18 +21,6 @@ var (
 		kindTimestamptz: regexp.MustCompile(`^(-?infinity|\d{4,6}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d{1,6})?\+00( BC)?)$`),
 	}
 )
-
-// parseTimestamp reads the text form of a timestamp in UTC. It fails outside the years 1 to 9999.
-func parseTimestamp(text []byte) (time.Time, bool) {
-	switch string(text) {
-	case "infinity":
-		return infinity, true
-	case "-infinity":
-		return negativeInfinity, true
-	}
-	at, err := time.Parse(time.DateTime, string(bytes.TrimSuffix(text, []byte("+00"))))
-	return at, err == nil
-}
 
 // ParseZonedTime reads an ISO 8601 time that states its zone. A blank may replace the T.
 func ParseZonedTime(text []byte) (time.Time, bool) {

@@ -79,6 +79,7 @@ type Type struct {
 
 	kind      kind
 	sql       sqltype.Type
+	mark      sqltype.Mark // empty if the collation decides
 	decimal   decimal.Type // of a numeric
 	length    int          // of varchar(n), or 0
 	element   *Type        // of an array
@@ -149,7 +150,7 @@ func (t *Type) AppendValue(dst, text []byte) ([]byte, error) {
 		}
 		return msgp.AppendBytes(dst, raw), nil
 	case kindTimestamp, kindTimestamptz:
-		if at, ok := parseTimestamp(text); ok {
+		if at, ok := sqltype.ParseTimestamp(text); ok {
 			return msgp.AppendTime(dst, at), nil
 		}
 	case kindJSONB:

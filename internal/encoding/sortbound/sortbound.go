@@ -8,14 +8,17 @@ const (
 	flagDescending = 1 << iota
 	flagDecimal
 	flagEnum
+	flagNullsLast
 	flagsEnd
 )
 
-// Bound is a position in the order of a field. The first four fields are those of a space.Sort.
+// Bound is a position in the order of a field. All fields but Last are those of a space.Sort.
 type Bound struct {
 	By                  string
 	Descending, Decimal bool
 	Enum                string
+	NullsLast           bool
+	Cast                uint8  // it needs NullsLast
 	Last                []byte // the position of the last entry, as a Sort.After
 }
 
@@ -28,10 +31,19 @@ func (b *Bound) Append(dst []byte) []byte {
 	if b.Decimal {
 		flags |= flagDecimal
 	}
-	if b.Enum == "" {
-		return append(appendText(append(dst, flags), b.By), b.Last...)
+	if b.Enum != "" {
+		flags |= flagEnum
 	}
-	return append(appendText(appendText(append(dst, flags|flagEnum), b.By), b.Enum), b.Last...)
+	if b.NullsLast {
+		flags |= flagNullsLast
+	}
+	if dst = appendText(append(dst, flags), b.By); b.Enum != "" {
+		dst = appendText(dst, b.Enum)
+	}
+	if b.NullsLast {
+		dst = append(dst, b.Cast)
+	}
+	return append(dst, b.Last...)
 }
 
 func appendText(dst []byte, text string) []byte {
@@ -47,6 +59,9 @@ func Parse(encoded []byte) (Bound, bool) {
 	b.By, b.Last = cutText(encoded[1:])
 	if encoded[0]&flagEnum != 0 {
 		b.Enum, b.Last = cutText(b.Last)
+	}
+	if encoded[0]&flagNullsLast != 0 && len(b.Last) > 0 {
+		b.NullsLast, b.Cast, b.Last = true, b.Last[0], b.Last[1:]
 	}
 	if len(b.Last) == 0 || encoded[0]&flagEnum != 0 && b.Enum == "" {
 		return Bound{}, false

@@ -17,5 +17,8 @@
 //	jsonb                   a document, whose parts are compared as they are stored
 //	uuid[], number[]        a list of any of these, or of bool, number, string, bytes or time
 //
+// A [Mark] says in addition that a field is a column of a table. Some values of such a [Column] are stored in a form
+// that sorts otherwise than in SQL, and a [Cast] gives them sort keys.
+//
 // The package is pure.
 package sqltype

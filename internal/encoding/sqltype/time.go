@@ -1,6 +1,7 @@
 package sqltype
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -29,6 +30,18 @@ var (
 	errYear        = errors.New("its year is not within 1 and 9999")
 	errTimeOfDay   = errors.New("write a time of day as 09:00:00, without a zone and with at most 6 digits after the point")
 )
+
+// ParseTimestamp reads the text form of a timestamp in UTC. It fails outside the years 1 to 9999.
+func ParseTimestamp(text []byte) (time.Time, bool) {
+	switch string(text) {
+	case "infinity":
+		return Infinity, true
+	case "-infinity":
+		return NegativeInfinity, true
+	}
+	at, err := time.Parse(time.DateTime, string(bytes.TrimSuffix(text, []byte("+00"))))
+	return at, err == nil
+}
 
 // DateOf returns the date in UTC of a time as a stored value, and whether the time is the start of that date.
 func DateOf(at time.Time) (value []byte, exact bool, err error) {

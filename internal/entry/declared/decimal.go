@@ -56,7 +56,7 @@ func conformDecimals(def *space.Definition, op *space.Op) error {
 				"a decimal cannot be added to field %s, which is not declared as one", path)
 		}
 	}
-	if !def.HasDecimals() && !def.HasSQLTypes() {
+	if !def.HasDecimals() && !def.HasSQLTypes() && !def.HasColumns() {
 		return nil
 	}
 	_, err := def.ConformDecimals(op)
@@ -105,7 +105,7 @@ func Explain(op *space.Op, err error) error {
 }
 
 // AtLevel returns the declarations that a grid at a level accepts: below space.LevelDecimal, decimals are of the
-// type any, and below space.LevelConstraints there are no SQL types.
+// type any, and below space.LevelConstraints there are no SQL types, nor marks of columns below space.LevelColumns.
 // It is for declarations that were derived rather than asked for, which must not keep a table from loading.
 func AtLevel(fields []space.Field, level space.Level) []space.Field {
 	fields = SQLAtLevel(fields, level)

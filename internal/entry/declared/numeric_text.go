@@ -42,7 +42,7 @@ func NumberPaths(template []byte) (paths []string) {
 
 // Untyped reports whether a space leaves the type of a field open.
 func Untyped(def *space.Definition, path string) bool {
-	return !slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == path && f.Type != predicate.Any })
+	return !slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == path && (f.Type != predicate.Any || f.Column != "") })
 }
 
 // NumericText returns the paths at which a sample of entries has numbers as text, and no other text. Digits

@@ -43,11 +43,13 @@ func CutField(text string) (path, word string) {
 	return text, ""
 }
 
-// SQLAtLevel returns derived declarations without their SQL types if a grid at the level does not accept those.
+// SQLAtLevel returns derived declarations without the SQL types and marks that a grid at the level does not accept.
 func SQLAtLevel(fields []space.Field, level space.Level) []space.Field {
 	fields = slices.Clone(fields)
-	for i := 0; level < space.LevelConstraints && i < len(fields); i++ {
-		fields[i].SQL = ""
+	for i := 0; level < space.LevelColumns && i < len(fields); i++ {
+		if fields[i].Column = ""; level < space.LevelConstraints {
+			fields[i].SQL = ""
+		}
 	}
 	return fields
 }
@@ -74,7 +76,8 @@ func FitDefinition(def *space.Definition) {
 	}
 }
 
-// shorten gives up the labels of the longest enum, or else the last SQL type. It reports whether there was one.
+// shorten gives up the labels of the longest enum, or else the last SQL type. It reports whether there was one. A column
+// without its type is marked so that comparisons on it are refused.
 func shorten(fields []space.Field) bool {
 	longest, last := -1, -1
 	for i, f := range fields {
@@ -90,18 +93,23 @@ func shorten(fields []space.Field) bool {
 		t := sqltype.Type(fields[longest].SQL)
 		fields[longest].SQL = longEnum + string(t[len(t.Element()):])
 	case last >= 0:
-		fields[last].SQL = ""
+		if fields[last].SQL = ""; fields[last].Column != "" {
+			fields[last].Column = string(sqltype.MarkOmitted)
+		}
 	}
 	return last >= 0
 }
 
-// UndeclaredSQLTypes returns a warning if a space declares fields of its table without their SQL types, or "".
+// UndeclaredSQLTypes returns a warning if a space declares fields of its table without their SQL types or marks, or "".
 func UndeclaredSQLTypes(def *space.Definition, table []space.Field) string {
 	var paths, flags []string
 	for _, f := range table {
-		if f.SQL != "" && slices.ContainsFunc(def.Fields, func(has space.Field) bool { return has.Path == f.Path && has.SQL == "" }) {
+		lacks := func(has space.Field) bool {
+			return has.Path == f.Path && has.Column == "" && (f.Column != "" || f.SQL != "" && has.SQL == "")
+		}
+		if slices.ContainsFunc(def.Fields, lacks) {
 			paths = append(paths, f.Path)
-			flags = append(flags, "--field '"+strings.ReplaceAll(f.Path+":"+f.SQL, "'", `'\''`)+"'")
+			flags = append(flags, FieldFlag(f))
 		}
 	}
 	if paths == nil {
@@ -109,6 +117,11 @@ func UndeclaredSQLTypes(def *space.Definition, table []space.Field) string {
 	}
 	return fmt.Sprintf("space %s compares %s as stored, so filters, orders and extremes can differ from SQL; to declare the types of the columns: "+
 		"spacegrid space alter %[1]s %[3]s", def.Name, strings.Join(paths, ", "), strings.Join(flags, " "))
+}
+
+// FieldFlag returns the flag that declares a field, quoted for a shell.
+func FieldFlag(f space.Field) string {
+	return "--field '" + strings.ReplaceAll(f.Path+":"+f.TypeName(), "'", `'\''`) + "'"
 }
 
 // conformSQL is Conform for a space with SQL types. Their values are converted first, so that the key is compared with

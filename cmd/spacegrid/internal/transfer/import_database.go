@@ -76,6 +76,9 @@ func (a *app) importDatabase(c *cobra.Command, name string, f *importFlags) erro
 			return err
 		}
 		def.Fields = declared.AtLevel(def.Fields, engine.Router(g).State().Level)
+		if warning := codec.Undeclared(); warning != "" {
+			a.Notef("%s", cli.Printable(warning))
+		}
 	}
 	rows := &rowReader{database: &databaseRows{scanner, codec}}
 	im := importer{

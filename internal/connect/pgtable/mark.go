@@ -1,0 +1,73 @@
+package pgtable
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
+)
+
+const (
+	// collationSelect yields the sqltype.Mark for the collation whose OID follows. Only C and POSIX are certain to order by
+	// bytes, and only in some encodings are the bytes in the order of UTF-8.
+	collationSelect = `
+SELECT CASE WHEN NOT collisdeterministic THEN 'nondeterministic'
+	WHEN CASE collprovider WHEN 'd' THEN coalesce(to_jsonb(d)->>'datlocprovider', 'c') ELSE collprovider::text END <> 'c'
+		OR CASE collprovider WHEN 'd' THEN datcollate::text ELSE collcollate::text END NOT IN ('C', 'POSIX')
+		OR getdatabaseencoding() NOT IN ('UTF8', 'LATIN1', 'SQL_ASCII') THEN 'collated'
+	WHEN CASE collprovider WHEN 'd' THEN datctype::text ELSE collctype::text END IN ('C', 'POSIX') THEN 'ascii' ELSE 'plain' END
+FROM pg_collation l, pg_database d WHERE datname = current_database() AND l.oid = `
+
+	// resultCollationQuery is about a column of a query. It has the collation of the table's column that it shows, or else that of its type.
+	resultCollationQuery = `SELECT (` + collationSelect + `coalesce((SELECT attcollation FROM pg_attribute WHERE attrelid = $1::oid AND attnum = $2::smallint),
+	(SELECT typcollation FROM pg_type WHERE oid = $3::oid)))`
+)
+
+// markOf returns the mark for a type that is neither a domain nor an array, or "" if the type needs none of its own.
+func markOf(r *typeRow, k kind) sqltype.Mark {
+	switch {
+	case k == kindReal:
+		return sqltype.MarkReal
+	case k == kindDouble:
+		return sqltype.MarkDouble
+	case k == kindInteger && r.Simple == "numeric":
+		return sqltype.MarkNumeric
+	case k == kindOther && r.Simple == "citext":
+		return sqltype.MarkCaseless
+	}
+	return ""
+}
+
+// field returns what a space should declare for the column.
+func (c *Column) field(path string) space.Field {
+	f := c.Type.Field(path)
+	f.Column = string(cmp.Or(c.Type.mark, c.collation, sqltype.MarkPlain))
+	return f
+}
+
+// TooWide returns a warning if the codec has more columns than a space can declare, or "".
+func (c *Codec) TooWide() string {
+	if len(c.Columns) <= space.MaxFields {
+		return ""
+	}
+	return fmt.Sprintf("%s has %d columns, and a space declares at most %d: filters, orders and extremes compare the stored values, "+
+		"and can differ from SQL; select fewer columns", c.Table, len(c.Columns), space.MaxFields)
+}
+
+// Undeclared returns a warning if Definition leaves out the types of columns, or "".
+func (c *Codec) Undeclared() string {
+	var flags []string
+	for i, f := range c.Definition("").Fields {
+		if sqltype.Mark(f.Column) == sqltype.MarkOmitted {
+			flags = append(flags, declared.FieldFlag(c.Columns[i].field(f.Path)))
+		}
+	}
+	if flags == nil {
+		return c.TooWide()
+	}
+	return fmt.Sprintf("the types of %s take more than %d bytes, so a new space lacks the last %d, and from level %d on refuses to compare those columns; "+
+		"declare the ones that you need with spacegrid space alter: %s", c.Table, declared.MaxDerivedSQLBytes, len(flags), space.LevelColumns, strings.Join(flags, " "))
+}
