@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -334,7 +335,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 		t.Add("index "+v.Indexes[i].Name, indexText(&v.Indexes[i]))
 	}
 	for _, f := range v.Fields {
-		t.Add("field "+f.Path, f.TypeName())
+		t.Add("field "+f.Path, f.TypeName()+sqltype.Mark(f.Column).Suffix())
 	}
 	describeConstraints(t, d)
 	v.Views = a.describeMode(ctx, t, d)
