@@ -306,7 +306,7 @@ func (g *Grid) run(ctx context.Context, b *Batch, joint bool) error {
 		}
 		b.prepare(ctx, joint)
 	}
-	b.outbox.send(ctx, b)
+	b.outbox.sendShielded(ctx, b)
 	b.syncErr.read, b.syncErr.write = b.direct.Logged(ctx)
 	if len(b.joined.ranges) > 0 {
 		b.readJoined(ctx)

@@ -192,9 +192,9 @@ type txQuery struct {
 func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	options := hosting.OptionsOf(ctx)
 	if options.Txn != nil && options.Txn.Steps > 0 {
-		return g.transact(ctx, options, func(s *gridSource) error { return s.runSteps(f) })
+		return g.transactShielded(ctx, options, func(s *gridSource) error { return s.runSteps(f) })
 	}
-	return g.transact(ctx, options, func(s *gridSource) error { return s.tx.thenCheck(f(&s.tx)) })
+	return g.transactShielded(ctx, options, func(s *gridSource) error { return s.tx.thenCheck(f(&s.tx)) })
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every

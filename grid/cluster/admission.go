@@ -19,9 +19,9 @@ const (
 	// embeddedClient is the client of the calls that application code in a member's process makes.
 	embeddedClient = "(embedded)"
 	// largeRequestBytes is the size from which a request's commands are long work for a group's log. A group accepts
-	// maxLargeRequests of them at once, one in the log and one ready behind it, so that small commands wait for no more.
+	// maxLargeRequests of them at once, so that small commands wait for no more, and go into the log between them.
 	largeRequestBytes = 128 << 10
-	maxLargeRequests  = 2
+	maxLargeRequests  = 1
 	largeRequestLease = time.Second
 	// A search is long work from the start if it scans or asks for more than longSearchLimit entries, and otherwise once
 	// it has taken longSearchTime.
@@ -92,7 +92,8 @@ func enterCall(ctx context.Context, gate *admission.Gate, call *Invocation, noWa
 		return admitted{}, nil
 	}
 	// A refusal would not tell the caller what became of an earlier attempt.
-	return enter(ctx, gate, admission.Request{Class: admission.Call, Bytes: len(call.Body), Patient: call.Repeat, NoWait: noWait}, nil)
+	patient := call.Repeat || !admission.MayShed(ctx)
+	return enter(ctx, gate, admission.Request{Class: admission.Call, Bytes: len(call.Body), Patient: patient, NoWait: noWait}, nil)
 }
 
 // admittedService passes the requests of clients through a gate.

@@ -42,7 +42,7 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	if len(key) > space.MaxKeyBytes || len(body) > space.MaxValueBytes {
 		return space.Reply{}, &space.Error{Code: space.CodeTooLarge, Detail: "key or request of an invocation", Hint: "send less at once"}
 	}
-	ticket, began, err := r.admitCall(ctx)
+	permit, err := r.admit(ctx)
 	if err != nil {
 		return space.Reply{}, err
 	}
@@ -53,7 +53,7 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	rpc.Place(&x.Invocation, r.State().Level)
 	defer func() {
 		r.release(&x.call)
-		endCall(ctx, &ticket, began, x.call.Err)
+		permit.Release(ctx, x.call.Err)
 	}()
 	if span := r.startSpan(ctx, &x.Invocation); span != nil {
 		defer func() { tracing.End(span, x.call.errorType()) }()

@@ -2,36 +2,34 @@ package router
 
 import (
 	"context"
-	"errors"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
-// Client-side throttling. To send a call and get its refusal costs the client and the member a good part of what a
-// success costs. So a client whose calls are refused or time out limits them, and refuses the excess itself.
+// Client-side throttling: see admission.Shield. Every call of a handler passes it. Transactions and plain writes do if
+// they belong to a request or a job, whose contexts say so.
 
-// admitCall blocks until a call of a handler may be sent. It returns when that was.
-func (r *Router) admitCall(ctx context.Context) (ticket admission.Ticket, began time.Time, err error) {
-	if r.callGate == nil {
-		return ticket, began, nil
+// admit blocks until a call may be sent. The caller must release the permit.
+func (r *Router) admit(ctx context.Context) (admission.Permit, error) {
+	permit, err := r.shield.Enter(ctx)
+	if err != nil {
+		return permit, rpc.Shed(err)
 	}
-	ticket, ok := r.callGate.TryEnter(1)
-	if !ok {
-		if ticket, err = r.callGate.Enter(ctx, &admission.Request{}); err != nil {
-			return ticket, began, rpc.Shed(admission.ErrThrottled)
-		}
-	}
-	return ticket, time.Now(), nil
+	return permit, nil
 }
 
-// endCall releases the ticket of a call that has ended with err.
-func endCall(ctx context.Context, ticket *admission.Ticket, began time.Time, err error) {
-	switch {
-	case err == nil, errors.Is(err, admission.ErrQuota):
-	case errors.Is(err, admission.ErrRefused), ctx.Err() != nil && time.Since(began) >= admission.MinPatience:
-		ticket.Fail()
+// Shields reports whether the transactions and writes of ctx must go through [Shielded].
+func Shields(ctx context.Context, r *Router) bool { return r.shield != nil && admission.Marked(ctx) }
+
+// Shielded calls send as one call that the router's shield has admitted, or returns the refusal without calling it.
+func Shielded(ctx context.Context, r *Router, send func(context.Context) error) (err error) {
+	bounded, cancel := Bounded(ctx)
+	defer cancel()
+	permit, err := r.admit(bounded)
+	if err != nil {
+		return err
 	}
-	ticket.Release()
+	defer func() { permit.Release(ctx, err) }()
+	return send(admission.WithinPermit(ctx))
 }

@@ -193,14 +193,14 @@ func (t *retryLoop) noteFailure(err error) {
 
 // retry updates the cached leader from a failed attempt, and then waits until a leader is found or
 // the backoff has passed. It returns false if the request's context has ended, the router is
-// closed, access was refused, this member's site has given up its role, or the member has shed the request
-// and the budget for retries is used up.
+// closed, access was refused, this member's site has given up its role, or the member has shed a request
+// that may be shed and the budget for retries is used up.
 func (t *retryLoop) retry(err error) bool {
 	t.noteFailure(err)
 	if errors.Is(err, rpc.ErrRouterClosed) || access.Refused(err) || !t.r.afterSeal(t.ctx, err) {
 		return false
 	}
-	if errors.Is(err, admission.ErrRefused) && !t.r.shedRetries.take() {
+	if errors.Is(err, admission.ErrRefused) && admission.MayShed(t.ctx) && !t.r.shedRetries.take() {
 		return false
 	}
 	t.tried++

@@ -85,8 +85,8 @@ type Router struct {
 	refreshing [control.GroupLimit + 1]atomic.Bool
 	// shedRetries limits the retries of requests that a member has shed.
 	shedRetries retryBudget
-	// callGate limits a remote client's calls of handlers once they fail for overload. It is nil in a member.
-	callGate *admission.Gate
+	// shield limits a remote client's calls to what the members can commit. It is nil in a member.
+	shield *admission.Shield
 
 	writeBatchers [control.GroupLimit + 1]requestBatcher
 	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
@@ -126,7 +126,7 @@ func NewRouter(cfg RouterConfig) *Router {
 		r.mu.session = space.SessionID(rand.Uint64())
 	}
 	if cfg.Local == nil {
-		r.callGate = admission.NewClientGate()
+		r.shield = admission.NewShield()
 	}
 	return r
 }

@@ -49,11 +49,12 @@ type pacedConn struct {
 	gate *atomic.Pointer[admission.Gate]
 	// answered says that the next bytes begin a request, since something was written after the last read.
 	answered atomic.Bool
+	stamp    atomic.Int64 // the admission.Stamp of that write
 }
 
 func (c *pacedConn) Read(b []byte) (int, error) {
 	n, err := c.socket.Read(b)
-	if n > 0 && c.answered.Swap(false) && !isProbe(b[:n]) && !c.gate.Load().PaceRead(c.gaveUp) {
+	if n > 0 && c.answered.Swap(false) && !isProbe(b[:n]) && !c.gate.Load().PaceRead(admission.Stamp(c.stamp.Load()), c.gaveUp) {
 		_ = c.Close() // so that the rest of the request is not read as another
 		return 0, io.EOF
 	}
@@ -62,6 +63,7 @@ func (c *pacedConn) Read(b []byte) (int, error) {
 
 func (c *pacedConn) Write(b []byte) (int, error) {
 	c.answered.Store(true)
+	c.stamp.Store(int64(c.gate.Load().Stamp()))
 	return c.socket.Write(b)
 }
 

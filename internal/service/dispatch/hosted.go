@@ -14,6 +14,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 )
 
@@ -217,10 +218,10 @@ func cpuTotal() float64 { return pace.ProcessTime().Seconds() / float64(runtime.
 // run runs a call that has a slot of the local target. The slot is freed when the code returns, so
 // code that was abandoned still counts.
 func (h *Hosted) run(caller context.Context, c *call) Reply {
-	h.begin(c)
+	queued := h.begin(c)
 	if x := c.exchange; x != nil {
 		defer h.finish(c)
-		x.Serve(&runContext{Context: c.trace.BeginAttempt(caller), d: h.d, id: c.id}, c.body)
+		x.Serve(&runContext{Context: h.sheddable(c.trace.BeginAttempt(caller), queued), d: h.d, id: c.id}, c.body)
 		c.trace.EndAttempt("")
 		return Reply{}
 	}
@@ -240,7 +241,7 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 			return h.spec.Services[c.handler[len(servicePrefix):]].Serve(ctx, c.body)
 		}
 	}
-	run, done := &runContext{Context: ctx, d: h.d, id: c.id}, make(chan Reply, 1)
+	run, done := &runContext{Context: h.sheddable(ctx, queued), d: h.d, id: c.id}, make(chan Reply, 1)
 	run.inheritTrace(caller, c)
 	go func() {
 		r := Reply{Status: Indeterminate, Body: goexit}
@@ -273,7 +274,16 @@ func (h *Hosted) run(caller context.Context, c *call) Reply {
 
 var goexit = []byte("the handler has ended its goroutine")
 
-func (h *Hosted) begin(c *call) {
+// sheddable lets a worker's admission control refuse the first call that a run makes to the members.
+func (h *Hosted) sheddable(ctx context.Context, queued int) context.Context {
+	if h.Forwards() {
+		return ctx
+	}
+	return admission.WithShedding(ctx, queued)
+}
+
+// begin counts a call as running, and returns how many still wait.
+func (h *Hosted) begin(c *call) (queued int) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
 	m := h.unit.meterOf(c)
@@ -281,6 +291,7 @@ func (h *Hosted) begin(c *call) {
 	if m.running++; c.stream != nil {
 		c.stream.call = c
 	}
+	return h.unit.queue.Len()
 }
 
 func (h *Hosted) finish(c *call) {

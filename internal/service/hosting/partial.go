@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 // partialFor is how long a task reports a partial query.
@@ -15,6 +16,9 @@ type taskKey struct{}
 
 // WithTask returns the context for a run of a service, a route or a job. A handler has a Run instead.
 func WithTask(ctx context.Context, t *Task) context.Context {
+	if t != nil && t.kind == Claim {
+		ctx = admission.WithPatience(ctx)
+	}
 	return context.WithValue(ctx, taskKey{}, t)
 }
 

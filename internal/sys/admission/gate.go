@@ -37,7 +37,7 @@ type Gate struct {
 	queued            atomic.Bool  // somebody waits
 	limited           atomic.Bool  // there is a limit
 	requests          atomic.Int32 // see countRequest
-	client            bool         // see NewClientGate
+	arrived, returned atomic.Int64 // requests in this growthPeriod: see Gate.countArrival
 	made              time.Time
 	paceFrom          atomic.Int64 // nanoseconds since made; 0 while no samples are taken
 	pacer             readPacer
@@ -79,14 +79,6 @@ func NewGate() *Gate {
 	return g
 }
 
-// NewClientGate returns a gate for the calls that a client makes. It sets a limit only when callers give up or are
-// refused, because the load of the client's own processors says nothing about the grid.
-func NewClientGate() *Gate {
-	g := NewGate()
-	g.client = true
-	return g
-}
-
 // LongWork returns the slots for work that keeps a processor busy.
 func (g *Gate) LongWork() *LongWork {
 	if g == nil {
@@ -115,7 +107,7 @@ func (g *Gate) TryEnter(commands int) (Ticket, bool) {
 
 // countRequest counts up to requestsToSample requests since the last sample, and reports whether this one is the last.
 func (g *Gate) countRequest() bool {
-	return !g.client && g.requests.Load() < requestsToSample && g.requests.Add(1) == requestsToSample
+	return g.requests.Load() < requestsToSample && g.requests.Add(1) == requestsToSample
 }
 
 // Enter blocks until a request may begin. It fails with [ErrRefused] if the gate sheds load, if the deadline of ctx is
@@ -132,9 +124,9 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 		g.countGiveUpLocked(began, began)
 		return Ticket{}, ErrRefused
 	}
-	ticket, w, err := g.enqueue(r, unprobed)
+	ticket, w, err := g.enqueue(r, patience, unprobed)
 	if errors.Is(err, errProbe) {
-		ticket, w, err = g.enqueue(r, probeScheduler())
+		ticket, w, err = g.enqueue(r, patience, probeScheduler())
 	}
 	if w == nil {
 		return ticket, err
@@ -164,7 +156,7 @@ func (g *Gate) Enter(ctx context.Context, r *Request) (Ticket, error) {
 }
 
 // enqueue admits a request, refuses it, or returns its waiter. It may return errProbe if scheduler is unprobed.
-func (g *Gate) enqueue(r *Request, scheduler schedulerState) (Ticket, *waiter, error) {
+func (g *Gate) enqueue(r *Request, patience time.Duration, scheduler schedulerState) (Ticket, *waiter, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now, slots, running, q := time.Now(), slotsOf(r.Commands), g.running(), &g.mu.queue
@@ -175,11 +167,11 @@ func (g *Gate) enqueue(r *Request, scheduler schedulerState) (Ticket, *waiter, e
 		g.countRefusalLocked(now)
 		return Ticket{}, nil, ErrRefused
 	}
-	if err := g.raiseCeilingLocked(running, scheduler); err != nil {
+	if err := g.raiseCeilingLocked(r, running, scheduler); err != nil {
 		return Ticket{}, nil, err
 	}
 	limit := g.mu.limiter.slots()
-	f := q.flow(flowKey{r.Client, r.Class, r.Patient})
+	f := q.flow(flowKey{r.Client, r.Class, r.Patient, r.Bytes >= largeBytes})
 	defer q.forget(f)
 	if q.waiters == 0 && running < limit || f.waiting == 0 && f.held < limit/lightShare && running < 2*limit {
 		return g.grantLocked(f, slots, now), nil, nil
@@ -193,7 +185,7 @@ func (g *Gate) enqueue(r *Request, scheduler schedulerState) (Ticket, *waiter, e
 		g.countRefusalLocked(now)
 		return Ticket{}, nil, ErrRefused
 	}
-	w := &waiter{flow: f, slots: slots, done: make(chan struct{})}
+	w := &waiter{flow: f, slots: slots, gaveUp: r.GaveUp, overtaken: overtakenUntil(patience, now).Add(-r.Age), done: make(chan struct{})}
 	q.push(w)
 	g.queued.Store(true)
 	g.dispatchLocked(now)
@@ -212,17 +204,13 @@ func (g *Gate) excessLocked(now time.Time) int64 {
 func (g *Gate) dispatchLocked(now time.Time) {
 	q := &g.mu.queue
 	for limit := g.mu.limiter.slots(); q.waiters > 0 && g.running() < limit; {
-		w := q.pop()
+		w := q.pop(&g.mu.shedding.growth, now)
 		w.ticket = g.grantLocked(w.flow, w.slots, now)
 		close(w.done)
 	}
 	for q.impatient > 0 && g.excessLocked(now) > 0 {
-		w := q.longest().oldest()
-		q.remove(w)
-		q.forget(w.flow)
+		q.refuse(q.longest().oldest())
 		g.countRefusalLocked(now)
-		w.err = ErrRefused
-		close(w.done)
 	}
 	g.queued.Store(q.waiters > 0)
 }
@@ -235,9 +223,7 @@ func (g *Gate) grantLocked(f *flow, slots int64, now time.Time) Ticket {
 }
 
 func (g *Gate) countRefusalLocked(now time.Time) {
-	if g.mu.shedding.active(now) {
-		g.mu.shedding.refused = now
-	}
+	g.mu.shedding.refusedAt(now)
 	g.mu.stats.refused++
 	g.mu.stats.overloaded = now
 }
@@ -284,16 +270,14 @@ func (t *Ticket) Held() bool { return t.gate != nil }
 
 // Release frees the slots. Call it when the request has ended, or before it blocks for as long as its caller wants.
 // It may be called again.
-func (t *Ticket) Release() { t.release(true) }
-
-func (t *Ticket) release(completed bool) {
+func (t *Ticket) Release() {
 	g := t.gate
 	if g == nil {
 		return
 	}
 	t.gate = nil
 	t.counter.Add(-t.slots)
-	if completed && !t.began.IsZero() {
+	if !t.began.IsZero() {
 		g.completed.Add(t.slots * int64(min(time.Since(t.began), fullRequest)))
 	}
 	if t.flow == nil && !g.queued.Load() {
@@ -310,15 +294,6 @@ func (t *Ticket) release(completed bool) {
 		g.mu.stats.addUse(f.key.client, now.Sub(t.began)*time.Duration(bits.Len64(uint64(t.slots))), now)
 	}
 	g.dispatchLocked(now)
-}
-
-// Fail is Release for a request that a later gate has refused, or whose caller has given up. It does not count as
-// throughput, and counts as in [Gate.GaveUp].
-func (t *Ticket) Fail() {
-	if g := t.gate; g != nil {
-		g.GaveUp(time.Now())
-		t.release(false)
-	}
 }
 
 // GaveUp reports that a caller left at some time before its request had ended, after at least MinPatience.

@@ -27,10 +27,11 @@ func probeScheduler() schedulerState {
 	return schedulerIdle
 }
 
-// raiseCeilingLocked spares a burst the wait for the next sample, if the scheduler has next to nothing queued.
-func (g *Gate) raiseCeilingLocked(running int64, scheduler schedulerState) error {
+// raiseCeilingLocked spares a burst the wait for the next sample, if the scheduler has next to nothing queued. That says
+// nothing about the requests that wait in other sockets, so those of the Redis and HTTP ports wait for the sample.
+func (g *Gate) raiseCeilingLocked(r *Request, running int64, scheduler schedulerState) error {
 	switch {
-	case running < g.mu.limiter.slots(), scheduler == schedulerBusy, g.paces():
+	case running < g.mu.limiter.slots(), scheduler == schedulerBusy, g.paces(), r.GaveUp != nil:
 	case scheduler == unprobed:
 		return errProbe
 	default:

@@ -3,6 +3,7 @@ package admission
 import (
 	"math"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -44,15 +45,16 @@ func (g *Gate) sample() {
 	if now.Sub(g.mu.rotated) >= slotLease {
 		g.expireSlotsLocked(now)
 	}
+	g.dropAbandonedLocked(now)
 	s := sample{
 		took: now.Sub(g.mu.sampled), running: g.running(), completed: time.Duration(g.completed.Swap(0)),
 		waiting: g.mu.waited || g.mu.queue.waiters > 0, givingUp: g.mu.shedding.recent(now), logDelay: time.Duration(g.logDelay.Swap(0)),
 	}
-	if !g.client {
-		paced := g.pacer.oldest(now)
-		s.schedulerDelay = max(s.took-sampleInterval, paced, time.Duration(g.long.waited.Swap(0)))
-		s.waiting = s.waiting || paced > 0
-	}
+	paced := g.pacer.oldest(now)
+	s.schedulerDelay = max(s.took-sampleInterval, paced, time.Duration(g.long.waited.Swap(0)))
+	s.waiting, s.shedding = s.waiting || paced > 0, g.mu.shedding.active(now)
+	s.open = g.arrived.Load() > minGrowth+2*g.returned.Load()
+	g.watchBacklogLocked(now)
 	g.mu.limiter.add(s)
 	g.mu.waited, g.mu.gaveUp = false, 0
 	g.dispatchLocked(now)
@@ -66,6 +68,37 @@ func (g *Gate) sample() {
 		g.paceFrom.Store(0)
 	}
 	g.setThresholdLocked()
+}
+
+// watchBacklogLocked samples the queue. Only the connections that call PaceRead show whether their callers come back.
+func (g *Gate) watchBacklogLocked(now time.Time) {
+	if !g.mu.shedding.growth.due(now) {
+		return
+	}
+	b := backlogSample{waiting: g.mu.queue.impatient, completed: g.mu.limiter.completedIn(growthPeriod)}
+	if b.waiting > 0 { // otherwise the paced connections may bring only exempt requests
+		b.waiting += g.pacer.waiting()
+	}
+	arrived, returned := g.arrived.Swap(0), g.returned.Swap(0)
+	b.open = arrived > b.completed && returned*4 < b.completed
+	g.mu.shedding.addBacklog(b, neverSurge, now)
+}
+
+// dropAbandonedLocked removes the oldest waiters of each flow if their callers have given up. It does not wait for their
+// turn, which may not come while newer ones go first.
+func (g *Gate) dropAbandonedLocked(now time.Time) {
+	q := &g.mu.queue
+	for _, f := range slices.Clone(q.active) {
+		for f.waiting > 0 && f.oldest().gaveUp != nil && !f.key.patient {
+			w := f.oldest()
+			at := w.gaveUp()
+			if at.IsZero() {
+				break
+			}
+			q.refuse(w)
+			g.countGiveUpLocked(at, now)
+		}
+	}
 }
 
 // expireSlotsLocked stops counting the slots of the period before the current one. While callers give up, it waits as

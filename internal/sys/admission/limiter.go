@@ -9,6 +9,8 @@ const (
 	// targetLatency is the mean time in a slot while a resource is saturated. Group commit needs concurrency, so it is
 	// far above the latency of an idle member, and yet well below what callers wait.
 	targetLatency = 125 * time.Millisecond
+	// surgeLatency replaces it while the gate sheds load, when refusals need a good part of the processors.
+	surgeLatency = 80 * time.Millisecond
 	// sheddingLatency is the target while callers give up, and no resource is known to be saturated. It is higher,
 	// because the latency may be that of the network or of a handler, which a lower limit would not reduce.
 	sheddingLatency = 200 * time.Millisecond
@@ -50,6 +52,8 @@ type sample struct {
 	// completed sums the times for which the slots that were released had been held, each up to fullRequest.
 	completed         time.Duration
 	waiting, givingUp bool
+	open              bool // most requests have come over connections that had not just been answered
+	shedding          bool
 	schedulerDelay    time.Duration
 	logDelay          time.Duration
 }
@@ -81,9 +85,7 @@ func (l *limiter) slots() int64 {
 func (l *limiter) add(s sample) {
 	l.window[l.count%windowSamples] = s
 	if l.limit == 0 && s.waiting {
-		if l.ceiling = l.slots() * 5 / 4; s.schedulerDelay < minDelay {
-			l.ceiling *= 3
-		}
+		l.raiseCeiling(&s)
 	}
 	if l.count++; l.count < 2 {
 		return
@@ -115,6 +117,19 @@ func (l *limiter) add(s sample) {
 	}
 }
 
+// raiseCeiling takes a step of the slow start. It is smaller for what may be a surge, whose requests must gather in the
+// queue, where they can still be refused.
+func (l *limiter) raiseCeiling(s *sample) {
+	switch idle := s.schedulerDelay < minDelay; {
+	case s.open && idle:
+		l.ceiling = l.slots() * 3 / 2
+	case idle:
+		l.ceiling = l.slots() * 15 / 4
+	case !s.open:
+		l.ceiling = l.slots() * 5 / 4
+	}
+}
+
 // before returns the sample before the latest.
 func (l *limiter) before() *sample { return &l.window[(l.count-2)%windowSamples] }
 
@@ -128,11 +143,15 @@ func (l *limiter) saturated(latest *sample) (Resource, time.Duration) {
 	if inLease := l.completedIn(slotLease); inLease > latest.running {
 		latency = slotLease * time.Duration(latest.running) / time.Duration(inLease)
 	}
+	target := targetLatency
+	if latest.shedding {
+		target = surgeLatency
+	}
 	switch most := max(minDelay, latency/delayShare) * time.Duration(min(l.count, windowSamples)); {
 	case log > max(most, scheduler):
-		return Log, targetLatency
+		return Log, target
 	case scheduler > most:
-		return CPU, targetLatency
+		return CPU, target
 	case latest.givingUp:
 		return Latency, sheddingLatency
 	}

@@ -10,60 +10,80 @@ import (
 const (
 	// paceDelay is the scheduler's delay from which connections are paced even if there is no limit yet.
 	paceDelay = 25 * time.Millisecond
+	// roundTurns is how many connections go on in one round of the scheduler. With fewer, refusals would fall behind.
+	roundTurns = 64
 	// staleTurns is how many requests that are too old to be admitted get their turn, and so their refusal, for each
 	// new one while the gate sheds load.
 	staleTurns = 4
+	// returnTime is how soon after its answer the caller of a closed loop sends again, even on a busy machine.
+	returnTime = 200 * time.Millisecond
 )
 
-// readPacer lets one connection at a time go on with what it has read, once for each round of the scheduler. Even to
-// parse and refuse requests takes processor time, and Go's scheduler has no priorities. So the connections wait here,
-// and the run queue stays short for raft and for admitted requests. The zero value is free.
+// readPacer lets a few connections go on with what they have read, once for each round of the scheduler. Even to parse
+// and refuse requests takes processor time, and Go's scheduler has no priorities. So the connections wait here, and
+// the run queue stays short for raft and for admitted requests. The zero value is free.
+//
+// The first connection of a round yields, and then begins the next round.
 type readPacer struct {
 	mu      sync.Mutex
-	busy    bool
+	busy    bool      // a round is in progress
+	turns   int       // that are left in it
 	stale   int       // turns since a new request had one
 	waiters list.List // of pacedRead, oldest first
 }
 
 type pacedRead struct {
-	turn  chan struct{}
+	turn  chan bool // true for the first of a round; capacity 1
 	since time.Time
 }
 
-// pass blocks until it is the caller's turn. since is when it began to wait, or zero to go first. With newestFirst the
-// turn then goes to the newest waiter, except for the turns of stale ones.
-func (p *readPacer) pass(since time.Time, newestFirst bool) {
-	var turn chan struct{}
-	p.mu.Lock()
-	if p.busy {
-		turn = make(chan struct{})
-		if element := p.waiters.PushBack(pacedRead{turn, since}); since.IsZero() {
-			p.waiters.MoveToFront(element)
-		}
-	}
-	p.busy = true
-	p.mu.Unlock()
+// pass blocks until it is the caller's turn. since is when it began to wait, or zero to go first.
+func (p *readPacer) pass(since time.Time, shedding bool) {
+	first, turn := p.join(since)
 	if turn != nil {
-		<-turn
+		first = <-turn
 	}
-	runtime.Gosched()
-	p.handOn(newestFirst)
+	if first {
+		runtime.Gosched()
+		p.nextRound(shedding)
+	}
 }
 
-// handOn gives the turn to the next waiter.
-func (p *readPacer) handOn(newestFirst bool) {
+// join takes a turn of this round, or returns the channel on which to wait for one.
+func (p *readPacer) join(since time.Time) (first bool, turn chan bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := p.waiters.Front()
-	if p.busy = next != nil; !p.busy {
-		return
+	switch {
+	case !p.busy:
+		p.busy, p.turns = true, roundTurns-1
+		return true, nil
+	case p.turns > 0:
+		p.turns--
+		return false, nil
 	}
-	if since := next.Value.(pacedRead).since; newestFirst && !since.IsZero() {
-		if p.stale++; p.stale > staleTurns || time.Since(since) <= maxAge {
-			next, p.stale = p.waiters.Back(), 0
+	turn = make(chan bool, 1)
+	if element := p.waiters.PushBack(pacedRead{turn, since}); since.IsZero() {
+		p.waiters.MoveToFront(element)
+	}
+	return false, turn
+}
+
+// nextRound gives its turns to the oldest waiters. While the gate sheds load they go to the newest (adaptive LIFO),
+// except for the turns of stale ones.
+func (p *readPacer) nextRound(shedding bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.busy, p.turns = p.waiters.Len() > 0, roundTurns
+	for first := true; p.turns > 0 && p.waiters.Len() > 0; first = false {
+		next := p.waiters.Front()
+		if since := next.Value.(pacedRead).since; shedding && !since.IsZero() {
+			if p.stale++; p.stale > staleTurns || time.Since(since) <= maxAge {
+				next, p.stale = p.waiters.Back(), 0
+			}
 		}
+		p.turns--
+		p.waiters.Remove(next).(pacedRead).turn <- first
 	}
-	close(p.waiters.Remove(next).(pacedRead).turn)
 }
 
 // oldest returns for how long the oldest request has waited, or 0.
@@ -78,14 +98,41 @@ func (p *readPacer) oldest(now time.Time) time.Duration {
 	return 0
 }
 
+func (p *readPacer) waiting() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return int64(p.waiters.Len())
+}
+
+// Stamp is when a connection was last answered. The zero value is long ago.
+type Stamp int64
+
+// Stamp returns the stamp for an answer that is written now. It reads the clock only while connections are paced.
+func (g *Gate) Stamp() Stamp {
+	if !g.paces() {
+		return 0
+	}
+	return Stamp(time.Since(g.made))
+}
+
+// countArrival counts a request as one of a closed loop if its connection has just been answered.
+func (g *Gate) countArrival(answered Stamp, now time.Time) {
+	if answered != 0 && now.Sub(g.made)-time.Duration(answered) < returnTime {
+		g.returned.Add(1)
+	} else {
+		g.arrived.Add(1)
+	}
+}
+
 // PaceRead is called by a connection that has read the start of a request. While the member is overloaded, it blocks
 // until the processors have time for one more. The newest goes first while the gate sheds load. PaceRead reports false
 // if the request must be dropped, because gaveUp has returned when its client did so.
-func (g *Gate) PaceRead(gaveUp func() time.Time) bool {
+func (g *Gate) PaceRead(answered Stamp, gaveUp func() time.Time) bool {
 	if !g.paces() {
 		return true
 	}
 	began := time.Now()
+	g.countArrival(answered, began)
 	g.pacer.pass(began, g.Shedding())
 	return time.Since(began) < MinPatience || !g.Abandoned(gaveUp)
 }

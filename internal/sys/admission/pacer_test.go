@@ -8,31 +8,27 @@ import (
 	"time"
 )
 
-// The pacer serves the oldest waiter first. While the gate sheds load it serves the newest, and those that are stale.
+// A round goes to the oldest waiters. While the gate sheds load it goes to the newest, and to those that are stale.
 func TestPacerOrder(t *testing.T) {
 	for _, x := range []struct {
-		newestFirst bool
-		firstAge    time.Duration
-		want        []int
-	}{{false, 0, []int{0, 1, 2}}, {true, 0, []int{2, 1, 0}}, {true, 2 * maxAge, []int{0, 2, 1}}} {
-		synctest.Test(t, func(t *testing.T) {
-			var p readPacer
-			var order []int
-			var all sync.WaitGroup
-			for i, age := range []time.Duration{x.firstAge, 0, 0} {
-				turn := make(chan struct{})
-				p.waiters.PushBack(pacedRead{turn, time.Now().Add(-age)})
-				all.Go(func() {
-					<-turn
-					order = append(order, i)
-					p.handOn(x.newestFirst)
-				})
+		shedding bool
+		firstAge time.Duration
+		left     int // the waiter that gets no turn
+	}{{false, 0, roundTurns}, {true, 0, 0}, {true, 2 * maxAge, 1}} {
+		var p readPacer
+		turns := make([]chan bool, roundTurns+1)
+		for i := range turns {
+			since := time.Now().Add(time.Hour) // never stale
+			if i == 0 && x.firstAge > 0 {
+				since = time.Now().Add(-x.firstAge)
 			}
-			p.handOn(x.newestFirst)
-			if all.Wait(); !slices.Equal(order, x.want) || p.busy {
-				t.Errorf("%+v: the order is %v", x, order)
-			}
-		})
+			turns[i] = make(chan bool, 1)
+			p.waiters.PushBack(pacedRead{turns[i], since})
+		}
+		p.nextRound(x.shedding)
+		if left := slices.IndexFunc(turns, func(c chan bool) bool { return len(c) == 0 }); left != x.left || p.waiters.Len() != 1 || !p.busy {
+			t.Errorf("%+v: waiter %d is the first of %d that are left", x, left, p.waiters.Len())
+		}
 	}
 }
 
@@ -46,7 +42,7 @@ func TestPaceRead(t *testing.T) {
 		for i := range 100 {
 			all.Go(func() {
 				gone := i%10 == 0
-				kept := g.PaceRead(func() (at time.Time) {
+				kept := g.PaceRead(0, func() (at time.Time) {
 					if gone {
 						at = time.Now()
 					}
@@ -58,8 +54,8 @@ func TestPaceRead(t *testing.T) {
 			})
 		}
 		time.Sleep(MinPatience)
-		g.pacer.handOn(false)
-		if all.Wait(); !g.PaceRead(time.Now) || g.Status().Expired != 10 {
+		g.pacer.nextRound(false)
+		if all.Wait(); !g.PaceRead(0, time.Now) || g.Status().Expired != 10 {
 			t.Errorf("%+v", g.Status())
 		}
 	})

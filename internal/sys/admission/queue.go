@@ -6,14 +6,19 @@ import (
 	"time"
 )
 
-// nominalCost is what a flow is charged for a slot until the real time is known.
-const nominalCost = 10 * time.Millisecond
+const (
+	// nominalCost is what a flow is charged for a slot until the real time is known.
+	nominalCost = 10 * time.Millisecond
+	// largeBytes is the size from which requests are queued apart, so that a client's small ones do not wait behind them.
+	largeBytes = 64 << 10
+)
 
 // flowKey identifies the requests that share a place in the fair queue.
 type flowKey struct {
 	client  string
 	class   Class
 	patient bool
+	large   bool
 }
 
 // flow is the state of a flowKey while it has waiters or slots.
@@ -28,9 +33,11 @@ type flow struct {
 
 // waiter is a request in the queue.
 type waiter struct {
-	flow    *flow
-	slots   int64
-	element *list.Element // nil once it has left the queue
+	flow      *flow
+	slots     int64
+	gaveUp    func() time.Time // see Request.GaveUp
+	overtaken time.Time        // see overtakenUntil
+	element   *list.Element    // nil once it has left the queue
 	// done is closed when ticket or err is set.
 	done   chan struct{}
 	ticket Ticket
@@ -76,16 +83,27 @@ func (q *fairQueue) push(w *waiter) {
 	q.count(w, 1)
 }
 
-// pop removes the next waiter, or returns nil.
-func (q *fairQueue) pop() *waiter {
+// pop removes the next waiter, or returns nil. That is the newest of its flow if the trend of the backlog says so.
+func (q *fairQueue) pop(trend *growth, now time.Time) *waiter {
 	if len(q.active) == 0 {
 		return nil
 	}
 	f := q.active[0]
 	q.virtual = max(q.virtual, f.used)
 	w := f.oldest()
+	if !f.key.patient && trend.overtakes(w.overtaken, now) {
+		w = f.waiters.Back().Value.(*waiter)
+	}
 	q.remove(w)
 	return w
+}
+
+// refuse removes a waiter, and ends its wait.
+func (q *fairQueue) refuse(w *waiter) {
+	q.remove(w)
+	q.forget(w.flow)
+	w.err = ErrRefused
+	close(w.done)
 }
 
 func (q *fairQueue) remove(w *waiter) {

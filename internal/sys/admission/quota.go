@@ -83,10 +83,7 @@ func (g *Gate) SetQuotas(byClient map[string]Quota) {
 
 // awaitQuota delays a request until its client's rates allow it. It returns for how long the request may wait in all.
 func (g *Gate) awaitQuota(ctx context.Context, r *Request, now time.Time) (patience time.Duration, err error) {
-	patience = MaxWait
-	if deadline, ok := ctx.Deadline(); ok {
-		patience = min(patience, waitFor(deadline.Sub(now)))
-	}
+	patience = patienceOf(ctx, now)
 	if r.Relayed {
 		return patience, nil
 	}

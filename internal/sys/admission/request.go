@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -22,7 +23,7 @@ const (
 // ErrRefused matches every refusal by a gate. The request has not begun.
 var ErrRefused = errors.New("the member is overloaded")
 
-// ErrThrottled is the refusal by a client's own gate. It also matches ErrRefused.
+// ErrThrottled is the refusal by a [Shield]. It also matches ErrRefused.
 var ErrThrottled = fmt.Errorf("%w, so this client limits its calls", ErrRefused)
 
 // ErrQuota is the refusal of a client that is over its [Quota]. It also matches ErrRefused.
@@ -59,7 +60,7 @@ type Request struct {
 	// NoWait returns ErrRefused instead of waiting, and counts no refusal.
 	NoWait bool
 	// GaveUp, if not nil, returns when the caller has given up, or zero. It is for callers whose leaving does not
-	// cancel the context.
+	// cancel the context. It may be called from another goroutine until Enter returns, and must not block.
 	GaveUp func() time.Time
 }
 
@@ -71,6 +72,14 @@ func Host(addr string) string {
 		return host
 	}
 	return addr
+}
+
+// patienceOf returns how long a request that is not patient may wait from now on.
+func patienceOf(ctx context.Context, now time.Time) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(MaxWait, waitFor(deadline.Sub(now)))
+	}
+	return MaxWait
 }
 
 // waitFor returns how long a request may wait, if it has so much time left.
