@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/sys/process"
@@ -41,10 +39,12 @@ func (h Health) elections() uint64 { return h.TermsAfter - h.TermsBefore }
 
 // cluster is three fresh member processes and a Go client.
 type cluster struct {
-	cfg    *Config
-	lab    *lab.Lab
-	client *grid.Grid
-	quota  float64 // 0 if there is none, or it cannot be applied
+	cfg        *Config
+	lab        *lab.Lab
+	client     *grid.Grid
+	quota      float64     // 0 if there is none, or it cannot be applied
+	processors *Processors // nil without Config.Pin
+	workers    []*lab.Process
 }
 
 // withCluster starts a cluster, calls use, and kills the members. It records in the report whether the quota applies.
@@ -61,7 +61,7 @@ func withCluster(ctx context.Context, cfg *Config, name string, report *Report, 
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Died(), l.End()) }()
-	c := &cluster{cfg: cfg, lab: l, quota: cfg.Quota}
+	c := &cluster{cfg: cfg, lab: l, quota: cfg.Quota, processors: report.Processors}
 	if err := c.start(ctx); err != nil {
 		return err
 	}
@@ -71,12 +71,12 @@ func withCluster(ctx context.Context, cfg *Config, name string, report *Report, 
 	if c.client, err = l.Connect(ctx); err != nil {
 		return err
 	}
-	return errors.Join(use(c), c.client.Close())
+	return errors.Join(use(c), c.workersDied(), c.client.Close())
 }
 
 // start returns when leaders have stopped moving, so that a later change of term is due to the load.
 func (c *cluster) start(ctx context.Context) error {
-	if err := c.lab.StartAll(); err != nil {
+	if err := c.processors.startOn((*Processors).ofMembers, c.lab.StartAll); err != nil {
 		return err
 	}
 	for i, m := range c.lab.All() {
@@ -92,20 +92,22 @@ func (c *cluster) start(ctx context.Context) error {
 }
 
 func (c *cluster) respGenerator(encode encoder) *generator {
-	return &generator{newCaller: func(i int) caller {
+	return newGenerator(func(i int) caller {
 		return &socketCaller{addr: c.lab.Door("resp", i%members), protocol: respProtocol, encode: encode}
-	}}
+	})
 }
 
 func (c *cluster) httpGenerator(encode encoder) *generator {
-	return &generator{newCaller: func(i int) caller {
+	return newGenerator(func(i int) caller {
 		return &socketCaller{addr: c.lab.Door("http", i%members), protocol: httpProtocol, encode: encode}
-	}}
+	})
 }
 
 // awaitMembers repeats the generator's request at each member until it succeeds.
-func (g *generator) awaitMembers(ctx context.Context) error {
-	for i := range members {
+func (g *generator) awaitMembers(ctx context.Context) error { return g.awaitServers(ctx, members) }
+
+func (g *generator) awaitServers(ctx context.Context, servers int) error {
+	for i := range servers {
 		c := g.newCaller(i)
 		err := lab.Poll(ctx, setupTimeout, "wait for a first success", func(ctx context.Context) error {
 			return c.call(ctx, g.reserve(1), time.Now().Add(setupTimeout)).err()
@@ -137,15 +139,6 @@ func (c *cluster) throttled(ctx context.Context, load func()) error {
 		load()
 	}
 	return errors.Join(err, throttle.Stop())
-}
-
-// Throttle gives each of some processes a quota in cores until ctx ends. It is spacegrid bench throttle.
-func Throttle(ctx context.Context, pids []int, quota float64) error {
-	var throttles errgroup.Group
-	for _, pid := range pids {
-		throttles.Go(func() error { return lab.ThrottleProcess(ctx, pid, quota) })
-	}
-	return throttles.Wait()
 }
 
 // observe calls run, and meanwhile counts elections and failed readiness probes.

@@ -13,6 +13,7 @@ const (
 	maxFactor      = 100
 	maxDuration    = 5 * time.Minute
 	maxConnections = 60_000
+	maxWorkers     = 16
 	// minQuota keeps the pauses of a throttled member well below an election timeout.
 	minQuota = 0.1
 )
@@ -27,8 +28,16 @@ type Config struct {
 	MemberFlags []string
 	// Quota is each member's CPU quota, in cores. The default is none.
 	Quota float64
+	// Pin runs the members and the generator on separate halves of the processors. It needs Linux.
+	Pin bool
+	// Against is another build of the program. Its members are measured first, and the factors apply to their capacity.
+	Against string
+	// Control repeats each surge behind a plain limit of so many requests in flight. The default is no control.
+	Control int
+	// Workers is the number of workers that serve the route, 2 by default.
+	Workers int
 
-	// Via lists the ways to sell: redis, http, handler or entries. The default is the first three.
+	// Via lists the ways to sell: redis, http, handler, entries or route. The default is the first three.
 	Via []string
 	// Hot makes every sale decrement one stock key instead of taking its own seat.
 	Hot bool
@@ -62,6 +71,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Duration, c.Warmup = cmp.Or(c.Duration, 5*time.Second), cmp.Or(c.Warmup, time.Second)
 	c.Deadline, c.Connections = cmp.Or(c.Deadline, 500*time.Millisecond), cmp.Or(c.Connections, 6000)
+	c.Workers = cmp.Or(c.Workers, 2)
 	return c
 }
 
@@ -69,8 +79,8 @@ func (c Config) withDefaults() Config {
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	for _, via := range c.Via {
-		if !slices.Contains([]string{viaRedis, viaHTTP, viaHandler, viaEntries}, via) {
-			return fmt.Errorf("surge: cannot sell via %q (choose redis, http, handler or entries)", via)
+		if !slices.Contains([]string{viaRedis, viaHTTP, viaHandler, viaEntries, viaRoute}, via) {
+			return fmt.Errorf("surge: cannot sell via %q (choose redis, http, handler, entries or route)", via)
 		}
 	}
 	for _, kind := range c.Greedy {
@@ -88,11 +98,21 @@ func (c Config) Validate() error {
 			return fmt.Errorf("surge: a duration of %s (give 1ms to %s)", d, maxDuration)
 		}
 	}
+	return c.validateCluster()
+}
+
+func (c Config) validateCluster() error {
 	switch validQuota := c.Quota == 0 || c.Quota >= minQuota; {
 	case !validQuota:
 		return fmt.Errorf("surge: a quota of %g cores (give 0 for none, or at least %g)", c.Quota, minQuota)
 	case c.Connections < 1 || c.Connections > maxConnections:
 		return fmt.Errorf("surge: %d connections (give 1 to %d)", c.Connections, maxConnections)
+	case c.Control < 0:
+		return fmt.Errorf("surge: a control of %d requests in flight (give 0 for none, or more)", c.Control)
+	case c.Workers < 1 || c.Workers > maxWorkers:
+		return fmt.Errorf("surge: %d workers (give 1 to %d)", c.Workers, maxWorkers)
+	case c.Against != "" && slices.Contains(c.Via, viaRoute):
+		return errors.New("surge: another build may lack the route (leave out against or route)")
 	case c.Hot && slices.Contains(c.Via, viaEntries):
 		return errors.New("surge: entries have no stock key (leave out hot or entries)")
 	}

@@ -35,8 +35,8 @@ type reply struct {
 
 // caller makes one request at a time. It is used by one goroutine at a time.
 type caller interface {
-	// connect prepares the caller, so that its first request does not pay for a connection.
-	connect(ctx context.Context, deadline time.Time) error
+	// ping makes a request without effect. It also prepares the caller, so that the next does not pay for a connection.
+	ping(ctx context.Context, deadline time.Time) reply
 	// call makes the request with the given id, and connects first if necessary.
 	call(ctx context.Context, id int, deadline time.Time) reply
 	connected() bool
@@ -70,9 +70,9 @@ type socketCaller struct {
 	out  []byte
 }
 
-// connect waits for the reply to a ping, because a dial succeeds before the server has accepted the connection.
-func (c *socketCaller) connect(ctx context.Context, deadline time.Time) error {
-	return c.exchange(ctx, []byte(c.protocol.ping), 1, deadline).err()
+func (c *socketCaller) ping(ctx context.Context, deadline time.Time) reply {
+	c.out = append(c.out[:0], c.protocol.ping...)
+	return c.exchange(ctx, c.out, 1, deadline)
 }
 
 func (c *socketCaller) call(ctx context.Context, id int, deadline time.Time) reply {

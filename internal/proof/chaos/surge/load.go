@@ -49,7 +49,11 @@ func (s schedule) due(i int) time.Duration {
 type generator struct {
 	// newCaller returns an unconnected caller. Consecutive numbers use different members.
 	newCaller func(number int) caller
-	ids       atomic.Int64
+	ids       *atomic.Int64
+}
+
+func newGenerator(newCaller func(number int) caller) *generator {
+	return &generator{newCaller: newCaller, ids: new(atomic.Int64)}
 }
 
 // reserve returns the first of n unused ids.
@@ -131,7 +135,7 @@ func (g *generator) openPool(ctx context.Context, size, connected int, reconnect
 		if i < connected {
 			dialing.Go(func() error {
 				return lab.Poll(ctx, setupTimeout, "connect the pool", func(ctx context.Context) error {
-					return callers[i].connect(ctx, time.Now().Add(setupTimeout))
+					return callers[i].ping(ctx, time.Now().Add(setupTimeout)).err()
 				})
 			})
 		}

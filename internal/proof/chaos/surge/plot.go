@@ -15,7 +15,7 @@ const (
 	plotTicks             = 5
 )
 
-var plotColours = []string{"#2f6fb3", "#d9730d", "#2e8b57", "#8e44ad"}
+var plotColours = []string{"#2f6fb3", "#d9730d", "#2e8b57", "#8e44ad", "#c0392b"}
 
 // Plot draws goodput against the load that was really offered as SVG, with a line for each way to sell.
 // Both are multiples of that way's capacity.
@@ -23,7 +23,7 @@ func (r *Report) Plot() string {
 	maxX, maxY := 1.0, 1.0
 	for _, sales := range r.Sales {
 		for _, s := range sales.Surges {
-			maxX, maxY = max(maxX, s.Offered/sales.Capacity.Goodput), max(maxY, s.Ratio)
+			maxX, maxY = max(maxX, s.Offered/sales.base()), max(maxY, s.Ratio)
 		}
 	}
 	maxX, maxY = math.Ceil(maxX), math.Ceil(maxY*4)/4
@@ -44,12 +44,12 @@ func (r *Report) Plot() string {
 		fmt.Fprintf(&b, `<g fill="%[1]s" color="%[1]s">`, plotColours[i%len(plotColours)])
 		var points []string
 		for _, s := range slices.SortedFunc(slices.Values(sales.Surges), func(a, b *Surge) int { return cmp.Compare(a.Factor, b.Factor) }) {
-			atX, atY := x(s.Offered/sales.Capacity.Goodput), y(s.Ratio)
+			atX, atY := x(s.Offered/sales.base()), y(s.Ratio)
 			points = append(points, fmt.Sprintf("%.1f,%.1f", atX, atY))
 			fmt.Fprintf(&b, `<circle cx="%.1f" cy="%.1f" r="3"/>`, atX, atY)
 		}
 		fmt.Fprintf(&b, `<polyline points="%s" fill="none" stroke="currentColor" stroke-width="2"/><text x="%d" y="%d" text-anchor="start">%s, %.0f/s</text></g>
-`, strings.Join(points, " "), plotLeft+plotWidth+16, plotTop+4+18*i, sales.Via, sales.Capacity.Goodput)
+`, strings.Join(points, " "), plotLeft+plotWidth+16, plotTop+4+18*i, sales.Via, sales.base())
 	}
 	return b.String() + "</svg>\n"
 }

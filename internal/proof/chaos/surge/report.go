@@ -1,10 +1,14 @@
 package surge
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"text/tabwriter"
 )
+
+// timeoutGoal is the share of a surge's requests that may time out.
+const timeoutGoal = 0.05
 
 // Report has the settings and the results of a run.
 type Report struct {
@@ -16,6 +20,10 @@ type Report struct {
 	// Quota is each member's CPU quota, in cores. It is 0 if there was none, or if QuotaError prevented it.
 	Quota      float64 `json:"quota_cores"`
 	QuotaError string  `json:"quota_error,omitempty"`
+	// Processors, Control and Against are set as in Config.
+	Processors *Processors `json:"processors,omitempty"`
+	Control    int         `json:"control_limit,omitempty"`
+	Against    string      `json:"against,omitempty"`
 
 	Sales  []*Sales     `json:"sales,omitempty"`
 	Greedy []*Neighbour `json:"greedy,omitempty"`
@@ -30,7 +38,12 @@ type Sales struct {
 	Surges   []*Surge `json:"surges"`
 	// Verified is true if the orders were read, and matched all replies.
 	Verified bool `json:"orders_verified"`
+	// Against has the results of the other build, if any.
+	Against *Sales `json:"against,omitempty"`
 }
+
+// base returns the capacity to which factors and ratios refer.
+func (s *Sales) base() float64 { return cmp.Or(s.Against, s).Capacity.Goodput }
 
 // Surge is the result of one open loop. Its Health includes the recovery.
 type Surge struct {
@@ -48,6 +61,8 @@ type Surge struct {
 	Normal bool  `json:"normal"`
 	// RecoverySeconds is when the first such loop without an error began. It is 0 if none did within a minute.
 	RecoverySeconds float64 `json:"recovery_seconds"`
+	// Control is the same surge behind a plain limit on concurrency, if any.
+	Control *Surge `json:"control,omitempty"`
 }
 
 // Neighbour is the effect of one greedy client on the polite one.
@@ -101,11 +116,14 @@ func (r *Report) Text(verbose bool) string {
 	switch {
 	case r.QuotaError != "":
 		fmt.Fprintf(&b, "quota    none, because it cannot be applied here: %s\n", r.QuotaError)
+	case r.Quota == 0 && r.Processors != nil:
+		b.WriteString("quota    none\n")
 	case r.Quota == 0:
 		b.WriteString("quota    none: the generator competes with the members\n")
 	default:
 		fmt.Fprintf(&b, "quota    %g cores for each member, which is paused when it has used more\n", r.Quota)
 	}
+	r.writeComparisons(&b)
 	fmt.Fprintf(&b, "load     %gs each, deadline %dms", r.Seconds, r.DeadlineMillis)
 	if len(r.Sales) > 0 {
 		fmt.Fprintf(&b, ", %d connections, reconnect %t, hot %t", r.Connections, r.Reconnect, r.Hot)
@@ -126,42 +144,77 @@ func (r *Report) Text(verbose bool) string {
 	return b.String()
 }
 
+func (r *Report) writeComparisons(b *strings.Builder) {
+	if p := r.Processors; p != nil {
+		fmt.Fprintf(b, "pinned   members on the processors %v, generator on %v\n", p.Members, p.Generator)
+	}
+	if r.Control > 0 {
+		fmt.Fprintf(b, "control  at most %d requests in flight, and a ping in place of each other one\n", r.Control)
+	}
+	if r.Against != "" {
+		fmt.Fprintf(b, "against  %s, to whose capacity factors and ratios refer\n", r.Against)
+	}
+}
+
+func (s *Sales) writeCapacity(b *strings.Builder, name string) {
+	c := &s.Capacity
+	fmt.Fprintf(b, "%s: capacity %.0f/s with %d callers, p50 %.1f ms, p99 %.1f ms, %d refused, %d timed out, %d other errors\n",
+		name, c.Goodput, capacityCallers, c.SuccessP50, c.SuccessP99, c.Refused, c.TimedOut, c.Failed)
+}
+
+// addSurge adds a column. suffix is empty for this build, which alone has goals.
+func (t *table) addSurge(x *Surge, suffix string) {
+	goal, fewTimeouts, normal := "-", "", "NO"
+	if x.Goal > 0 && suffix == "" {
+		goal = fmt.Sprintf("%.2g %s", x.Goal, verdict(x.Ratio >= x.Goal))
+		fewTimeouts = " " + verdict(x.timeoutShare() < timeoutGoal)
+	}
+	if x.Normal {
+		normal = "yes"
+	}
+	t.addf("times capacity", "%g%s", x.Factor, suffix)
+	t.addf("scheduled/s", "%.0f", x.Scheduled)
+	t.addf("offered/s", "%.0f", x.Offered)
+	t.addf("goodput/s", "%.0f", x.Goodput)
+	t.addf("goodput / capacity", "%.2f", x.Ratio)
+	t.addf("goal", "%s", goal)
+	t.addf("refused", "%d", x.Refused)
+	t.addf("timed out", "%d", x.TimedOut)
+	t.addf(fmt.Sprintf("timeouts, %% (goal: under %g)", 100*timeoutGoal), "%.1f%s", 100*x.timeoutShare(), fewTimeouts)
+	t.addf("other errors", "%d", x.Failed)
+	t.addf("not sent", "%d", x.NotSent)
+	t.addf("successes p50 / p99 ms", "%.1f / %.1f", x.SuccessP50, x.SuccessP99)
+	t.addf("refusals p99 ms", "%.1f", x.RefusalP99)
+	t.addf("generator lag p99 ms", "%.1f", x.LagP99)
+	t.addf("committed unacknowledged", "%d", x.Unacknowledged)
+	t.addHealth(x.Health)
+	t.addf("normal "+recoveryDelay.String()+" later", "%s", normal)
+	t.addf("p99 ms then", "%.1f", x.After.SuccessP99)
+}
+
 func (s *Sales) write(b *strings.Builder, verbose bool) {
 	c := &s.Capacity
-	fmt.Fprintf(b, "\n%s: capacity %.0f/s with %d callers, p50 %.1f ms, p99 %.1f ms, %d refused, %d timed out, %d other errors\n",
-		s.Via, c.Goodput, capacityCallers, c.SuccessP50, c.SuccessP99, c.Refused, c.TimedOut, c.Failed)
+	b.WriteString("\n")
+	if s.writeCapacity(b, s.Via); s.Against != nil {
+		s.Against.writeCapacity(b, s.Via+", against")
+	}
 	var t table
-	for _, x := range s.Surges {
-		goal, normal := "-", "NO"
-		if x.Goal > 0 {
-			goal = fmt.Sprintf("%g %s", x.Goal, verdict(x.Ratio >= x.Goal))
+	for i, x := range s.Surges {
+		if t.addSurge(x, ""); x.Control != nil {
+			t.addSurge(x.Control, ", control")
 		}
-		if x.Normal {
-			normal = "yes"
+		if s.Against != nil {
+			t.addSurge(s.Against.Surges[i], ", against")
 		}
-		t.addf("times capacity", "%g", x.Factor)
-		t.addf("scheduled/s", "%.0f", x.Scheduled)
-		t.addf("offered/s", "%.0f", x.Offered)
-		t.addf("goodput/s", "%.0f", x.Goodput)
-		t.addf("goodput / capacity", "%.2f", x.Ratio)
-		t.addf("goal", "%s", goal)
-		t.addf("refused", "%d", x.Refused)
-		t.addf("timed out", "%d", x.TimedOut)
-		t.addf("other errors", "%d", x.Failed)
-		t.addf("not sent", "%d", x.NotSent)
-		t.addf("successes p50 / p99 ms", "%.1f / %.1f", x.SuccessP50, x.SuccessP99)
-		t.addf("refusals p99 ms", "%.1f", x.RefusalP99)
-		t.addf("generator lag p99 ms", "%.1f", x.LagP99)
-		t.addf("committed unacknowledged", "%d", x.Unacknowledged)
-		t.addHealth(x.Health)
-		t.addf("normal "+recoveryDelay.String()+" later", "%s", normal)
-		t.addf("p99 ms then", "%.1f", x.After.SuccessP99)
 	}
 	t.write(b)
 	c.writeDetails(b, "at capacity", verbose)
 	for _, x := range s.Surges {
 		x.writeDetails(b, fmt.Sprintf("at %gx", x.Factor), verbose)
 		x.After.writeDetails(b, fmt.Sprintf("after %gx", x.Factor), false)
+		if x.Control != nil {
+			x.Control.writeDetails(b, fmt.Sprintf("control at %gx", x.Factor), verbose)
+		}
 	}
 	if s.Verified {
 		b.WriteString("  every acknowledged sale has its order, and no refused sale has one\n")

@@ -22,28 +22,37 @@ const (
 	recoveryTimeout = time.Minute
 )
 
-// goodputGoals are the shares of capacity to reach, by factor.
-var goodputGoals = map[float64]float64{3: 0.8, 10: 0.6}
+// The shares of capacity to reach, by factor: at the members' ports, and at those of workers.
+var (
+	goodputGoals = map[float64]float64{3: 0.8, 10: 0.6}
+	routeGoals   = map[float64]float64{3: 0.9, 10: 0.9}
+)
 
 // Run measures each way to sell, or each greedy client, on a fresh cluster. It returns an error if a measurement
 // cannot be made or the orders are wrong. The report then has what was measured. See also [Report.Problems].
-func Run(ctx context.Context, cfg Config) (*Report, error) {
+func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	cfg = cfg.withDefaults()
-	report := &Report{
+	report = &Report{
 		Seconds: cfg.Duration.Seconds(), DeadlineMillis: cfg.Deadline.Milliseconds(), Connections: cfg.Connections,
-		Reconnect: cfg.Reconnect, Hot: cfg.Hot, Quota: cfg.Quota,
+		Reconnect: cfg.Reconnect, Hot: cfg.Hot, Quota: cfg.Quota, Control: cfg.Control, Against: cfg.Against,
 	}
 	if err := cfg.Validate(); err != nil {
 		return report, err
 	}
-	names, measure := cfg.Via, (*cluster).measureSales
+	if cfg.Pin {
+		if report.Processors, err = splitProcessors(); err != nil {
+			return report, err
+		}
+		defer func() { err = errors.Join(err, moveTo(report.Processors.all)) }()
+	}
+	names, measure := cfg.Via, measureVia
 	if len(cfg.Greedy) > 0 {
-		names, measure = cfg.Greedy, (*cluster).measureGreedy
+		names, measure = cfg.Greedy, measureNeighbour
 	}
 	var errs []error
 	for _, name := range names {
 		cfg.Progress("%s: start %d members", name, members)
-		if err := withCluster(ctx, &cfg, name, report, func(c *cluster) error { return measure(c, ctx, name, report) }); err != nil {
+		if err := measure(ctx, &cfg, name, report); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 		}
 		if ctx.Err() != nil {
@@ -53,43 +62,85 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	return report, errors.Join(errs...)
 }
 
+func measureNeighbour(ctx context.Context, cfg *Config, kind string, report *Report) error {
+	return withCluster(ctx, cfg, kind, report, func(c *cluster) error { return c.measureGreedy(ctx, kind, report) })
+}
+
+// measureVia measures one way to sell, first with the other build if there is one.
+func measureVia(ctx context.Context, cfg *Config, via string, report *Report) error {
+	result := &Sales{Via: via}
+	if cfg.Against != "" {
+		other := *cfg
+		other.Binary, other.Control, result.Against = cfg.Against, 0, &Sales{Via: via}
+		if err := withCluster(ctx, &other, via, report, func(c *cluster) error { return c.measureSales(ctx, result.Against) }); err != nil {
+			return fmt.Errorf("%s: %w", cfg.Against, err)
+		}
+	}
+	err := withCluster(ctx, cfg, via, report, func(c *cluster) error { return c.measureSales(ctx, result) })
+	if result.Health.Probes > 0 {
+		report.Sales = append(report.Sales, result)
+	}
+	return err
+}
+
 // measureSales measures capacity and each surge. It checks the orders last, to include sales that commit late.
-func (c *cluster) measureSales(ctx context.Context, via string, report *Report) error {
+func (c *cluster) measureSales(ctx context.Context, result *Sales) error {
+	via := result.Via
 	g, err := c.seller(ctx, via)
 	if err != nil {
 		return err
 	}
 	c.cfg.Progress("%s: capacity with %d callers", via, capacityCallers)
-	result := &Sales{Via: via}
 	var closedLoops []sample
 	if result.Health, err = c.observe(ctx, func() error {
 		return c.throttled(ctx, func() { closedLoops = g.closedLoop(ctx, capacityCallers, c.cfg.Warmup+c.cfg.Duration, patientTimeout) })
 	}); err != nil {
 		return err
 	}
-	result.Capacity = tally(closedLoops, c.cfg.Warmup, c.cfg.Duration, patientTimeout)
-	report.Sales = append(report.Sales, result)
-	if result.Capacity.Succeeded == 0 {
+	if result.Capacity = tally(closedLoops, c.cfg.Warmup, c.cfg.Duration, patientTimeout); result.Capacity.Succeeded == 0 {
 		return errors.New("surge: no sale succeeded in the closed loop (try a longer duration)")
 	}
-	var surges [][]sample
-	for _, factor := range c.cfg.Factors {
-		s := &Surge{Factor: factor, Scheduled: factor * result.Capacity.Goodput, Goal: goodputGoals[factor]}
-		c.cfg.Progress("%s: %g times capacity, %.0f a second", via, factor, s.Scheduled)
+	surges := map[*Surge][]sample{}
+	measure := func(g *generator, name string, factor float64) (*Surge, error) {
+		s := &Surge{Factor: factor, Scheduled: factor * result.base()}
+		c.cfg.Progress("%s: %g times capacity, %.0f a second", name, factor, s.Scheduled)
 		samples, recovery, err := c.surge(ctx, g, s)
+		s.Ratio, surges[s], closedLoops = s.Goodput/result.base(), samples, append(closedLoops, recovery...)
+		return s, err
+	}
+	for _, factor := range c.cfg.Factors {
+		s, err := measure(g, via, factor)
+		if err == nil && c.cfg.Control > 0 {
+			s.Control, err = measure(g.limited(c.cfg.Control), via+", control", factor)
+		}
 		if err != nil {
 			return err
 		}
-		s.Ratio = s.Goodput / result.Capacity.Goodput
-		result.Surges, surges, closedLoops = append(result.Surges, s), append(surges, samples), append(closedLoops, recovery...)
+		s.Goal, result.Surges = goalOf(via, s), append(result.Surges, s)
 	}
-	stored, size, err := c.storedOrders(ctx, via)
+	return c.verify(ctx, result, closedLoops, surges)
+}
+
+// goalOf returns the share of capacity that a surge should reach, or 0. At the members' ports that of a control counts.
+func goalOf(via string, s *Surge) float64 {
+	switch {
+	case via == viaRoute:
+		return routeGoals[s.Factor]
+	case s.Control != nil:
+		return s.Control.Ratio
+	}
+	return goodputGoals[s.Factor]
+}
+
+// verify compares all replies with the stored orders.
+func (c *cluster) verify(ctx context.Context, result *Sales, closedLoops []sample, surges map[*Surge][]sample) error {
+	stored, size, err := c.storedOrders(ctx, result.Via)
 	if err != nil {
 		return err
 	}
 	_, wrong := checkOrders(closedLoops, stored, size, patientTimeout)
-	for i, s := range result.Surges {
-		s.Unacknowledged, err = checkOrders(surges[i], stored, size, c.cfg.Deadline)
+	for s, samples := range surges {
+		s.Unacknowledged, err = checkOrders(samples, stored, size, c.cfg.Deadline)
 		wrong = errors.Join(wrong, err)
 	}
 	result.Verified = wrong == nil

@@ -14,7 +14,7 @@ import (
 // On member processes, every way to sell leaves the orders that its replies promise.
 func TestSurgeVerifiesOrdersOnMemberProcesses(t *testing.T) {
 	cfg := Config{
-		Folder: t.TempDir(), Binary: binarytest.Path(t), Via: []string{viaRedis, viaHTTP, viaHandler, viaEntries},
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Via: []string{viaRedis, viaHTTP, viaHandler, viaEntries, viaRoute},
 		Factors: []float64{0.5}, Duration: 300 * time.Millisecond, Warmup: time.Millisecond, Deadline: 5 * time.Second, Connections: 30,
 	}
 	report, err := Run(t.Context(), cfg)
@@ -42,4 +42,21 @@ func TestRefusedSalesHaveNoEffect(t *testing.T) {
 		t.Fatalf("%v\n%s", err, report.Text(true))
 	}
 	t.Log(report.Text(false))
+}
+
+// With a control and another build, each surge is made three times, at a multiple of the other build's capacity.
+func TestSurgeIsComparedInOneRun(t *testing.T) {
+	report, err := Run(t.Context(), Config{
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Against: binarytest.Path(t), Control: 1, Via: []string{viaRedis},
+		Factors: []float64{0.5}, Duration: 300 * time.Millisecond, Warmup: time.Millisecond, Deadline: 5 * time.Second, Connections: 30,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	sales := report.Sales[0]
+	s, other := sales.Surges[0], sales.Against.Surges[0]
+	if s.Scheduled != sales.Against.Capacity.Goodput/2 || s.Control.Scheduled != s.Scheduled || other.Scheduled != s.Scheduled ||
+		s.Control.Succeeded == 0 || s.Goal != s.Control.Ratio || !sales.Verified || !sales.Against.Verified {
+		t.Error(report.Text(true))
+	}
 }

@@ -24,6 +24,7 @@ const (
 	viaHTTP    = "http"    // the handler, by a POST
 	viaHandler = "handler" // the handler, through one Go client
 	viaEntries = "entries" // a POST of entriesPerPost entries
+	viaRoute   = "route"   // the handler, by a POST to a route at the workers' own ports
 )
 
 const (
@@ -31,6 +32,7 @@ const (
 	itemSpace      = "items"
 	stockKey       = "stock"
 	orderPrefix    = "order:"
+	salePath       = "/sales"
 
 	seatScript = `if redis.call('exists', KEYS[1]) == 1 then return redis.error_reply('ERR the seat is sold') end
 redis.call('set', KEYS[1], KEYS[2])
@@ -76,6 +78,7 @@ func Unit() *processingunit.Unit {
 		}
 		return true, tx.Write(grid.DefaultSpace, grid.Entry{Key: []byte(s.Order), Value: []byte(s.Item)})
 	})
+	sell.Route(u, "POST "+salePath, nil)
 	return u
 }
 
@@ -102,7 +105,9 @@ func (c *cluster) seller(ctx context.Context, via string) (*generator, error) {
 			return appendPost(buf, "/v1/units/"+sell.Unit+"/"+sell.Name, body)
 		})
 	case viaHandler:
-		g = &generator{newCaller: func(int) caller { return handlerCaller{client: c.client, hot: c.cfg.Hot} }}
+		g = newGenerator(func(int) caller { return handlerCaller{client: c.client, hot: c.cfg.Hot} })
+	case viaRoute:
+		g, err = c.routeSeller(ctx)
 	case viaEntries:
 		g = c.httpGenerator(func(buf []byte, id int) []byte { return appendItems(buf, id, entriesPerPost) })
 		_, err = grid.OpenSpace[item](ctx, c.client, itemSpace)
@@ -110,8 +115,7 @@ func (c *cluster) seller(ctx context.Context, via string) (*generator, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = g.awaitMembers(ctx)
-	return g, err
+	return g, g.awaitServers(ctx, max(members, len(c.workers)))
 }
 
 func (c *cluster) scriptSeller(ctx context.Context) (*generator, error) {
@@ -168,9 +172,9 @@ type handlerCaller struct {
 	hot    bool
 }
 
-func (handlerCaller) connect(context.Context, time.Time) error { return nil }
-func (handlerCaller) connected() bool                          { return true }
-func (handlerCaller) close()                                   {}
+func (handlerCaller) ping(context.Context, time.Time) reply { return reply{outcome: succeeded} }
+func (handlerCaller) connected() bool                       { return true }
+func (handlerCaller) close()                                {}
 
 func (h handlerCaller) call(ctx context.Context, id int, deadline time.Time) reply {
 	ctx, cancel := context.WithDeadline(ctx, deadline)

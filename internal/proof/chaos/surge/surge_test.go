@@ -37,9 +37,13 @@ type slowCaller struct {
 	open    bool
 }
 
-func (c *slowCaller) connect(context.Context, time.Time) error { c.open = true; return nil }
-func (c *slowCaller) connected() bool                          { return c.open }
-func (c *slowCaller) close()                                   { c.open = false }
+func (c *slowCaller) ping(context.Context, time.Time) reply {
+	c.open = true
+	return reply{outcome: succeeded}
+}
+
+func (c *slowCaller) connected() bool { return c.open }
+func (c *slowCaller) close()          { c.open = false }
 
 func (c *slowCaller) call(_ context.Context, _ int, deadline time.Time) reply {
 	c.open = c.latency < time.Until(deadline)
@@ -62,7 +66,7 @@ func TestOpenLoopKeepsItsRateWithinThePool(t *testing.T) {
 		{latency: time.Hour, reconnect: true, timedOut: 1000},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			g := &generator{newCaller: func(int) caller { return &slowCaller{latency: x.latency} }}
+			g := newGenerator(func(int) caller { return &slowCaller{latency: x.latency} })
 			p, err := g.openPool(t.Context(), 200, 200, x.reconnect)
 			if err != nil {
 				t.Fatal(err)
@@ -96,6 +100,22 @@ func TestTallyCountsEachRequestOnce(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
+}
+
+// The control lets only its limit of requests through, and counts the others as refused.
+func TestControlRefusesBeyondItsLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGenerator(func(int) caller { return &slowCaller{latency: 100*ms - time.Microsecond} }).limited(10)
+		p, err := g.openPool(t.Context(), 50, 50, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.close()
+		samples, err := g.openLoop(t.Context(), p, schedule{1000, time.Second}, time.Second, pacer.Runtime{})
+		if got := tally(samples, 0, time.Second, time.Second); err != nil || got.Succeeded != 100 || got.Refused != 900 {
+			t.Errorf("%+v, %v", got, err)
+		}
+	})
 }
 
 // The check fails for a lost or incomplete order, and for an order of a refused sale, also if the reply was late.

@@ -91,6 +91,11 @@ func tally(samples []sample, warmup, duration, deadline time.Duration) Tally {
 // unsuccessful counts the requests that did not succeed in time.
 func (t *Tally) unsuccessful() int { return t.Refused + t.TimedOut + t.Failed + t.NotSent }
 
+// timeoutShare returns the share of the requests that were sent which have timed out.
+func (t *Tally) timeoutShare() float64 {
+	return float64(t.TimedOut) / float64(max(1, t.Succeeded+t.Refused+t.TimedOut+t.Failed))
+}
+
 // percentile returns the nearest-rank percentile in milliseconds, or 0 without values. It sorts the values.
 func percentile(values []time.Duration, percent int) float64 {
 	if len(values) == 0 {

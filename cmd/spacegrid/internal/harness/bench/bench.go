@@ -52,6 +52,7 @@ func Command(a *cli.App) *cobra.Command {
 	}
 	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a), servicesCommand(a))
 	c.AddCommand(transactCommand(a), tpcbCommand(a), scaleCommand(a), surgeCommand(a), throttleCommand(a), memberCommand(a), saleCommand(a))
+	c.AddCommand(surgeWorkerCommand(a))
 	return c
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/spacegrid/spacegrid/bench"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/surge"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
+	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 // surgeReport is the JSON form of a run. It has no cells, and so its own schema.
@@ -35,6 +37,10 @@ func surgeCommand(a *cli.App) *cobra.Command {
 multiples of that rate in an open loop, without retries, and report the goodput: the rate of
 successes within the deadline.
 
+With --control, repeat each surge behind a plain limit on concurrency. With --against, first
+measure another build, to whose capacity the factors then refer. With --via route, the load
+enters at the ports of workers, which have no quota.
+
 With --greedy, measure instead the latency of a polite client beside 24 Redis connections
 that loop on an expensive command.
 
@@ -43,6 +49,8 @@ election, if a probe of /readyz fails, or if requests still fail 2s after a surg
 goal for goodput or latency is only reported.`,
 		Example: `  spacegrid bench surge --plot surge.svg
   spacegrid bench surge --via redis --factors 3 --reconnect --verbose
+  spacegrid bench surge --via redis --factors 3 --reconnect --pin --quota 0 --control 48
+  spacegrid bench surge --via route --factors 10 --reconnect --pin --quota 0.1
   spacegrid bench surge --greedy keys,count,large,script`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -56,7 +64,7 @@ goal for goodput or latency is only reported.`,
 		},
 	}
 	p := c.Flags()
-	p.StringSliceVar(&cfg.Via, "via", nil, "ways to sell: redis (a script), http (a handler), handler (the same from Go), entries (a POST of ten) (default redis,http,handler)")
+	p.StringSliceVar(&cfg.Via, "via", nil, "ways to sell: redis (a script), http (a handler), handler (the same from Go), entries (a POST of ten), route (the handler, at workers) (default redis,http,handler)")
 	p.BoolVar(&cfg.Hot, "hot", false, "let every sale decrement one stock key, instead of taking its own seat")
 	p.Float64SliceVar(&cfg.Factors, "factors", nil, "offered loads, as multiples of capacity (default 1,3,10)")
 	p.DurationVar(&cfg.Duration, "duration", 5*time.Second, "how long capacity and each surge are measured")
@@ -65,12 +73,16 @@ goal for goodput or latency is only reported.`,
 	p.IntVar(&cfg.Connections, "connections", 6000, "size of the connection pool, and most calls in flight from Go")
 	p.BoolVar(&cfg.Reconnect, "reconnect", false, "replace closed connections on demand, up to 2,000 a second, instead of letting the pool shrink")
 	p.Float64Var(&cfg.Quota, "quota", 0.4, "cores for each member (Linux); 0 is no quota, and the default with --greedy")
+	p.BoolVar(&cfg.Pin, "pin", false, "run the members and the generator on separate halves of the processors (Linux)")
+	p.IntVar(&cfg.Control, "control", 0, "repeat each surge behind a plain limit of so many requests in flight; 0 is no control")
+	p.StringVar(&cfg.Against, "against", "", "another build for the members, measured first; the factors refer to its capacity")
+	p.IntVar(&cfg.Workers, "workers", 2, "workers that serve the route")
 	p.StringSliceVar(&cfg.Greedy, "greedy", nil, "greedy clients to measure a polite one beside: keys, count, large, script")
 	p.StringVar(&plot, "plot", "", "file to draw goodput against offered load into, as SVG")
 	p.BoolVar(&verbose, "verbose", false, "also print the goodput of each 500ms")
 	p.StringVar(&cfg.Folder, "out", "", "folder that keeps the members' logs and data (default: a temporary one)")
 	p.StringArrayVar(&cfg.MemberFlags, "member-flag", nil, "flag for every member, such as --member-flag=--log-level=debug; may be repeated")
-	for _, name := range []string{"via", "hot", "factors", "reconnect", "plot"} {
+	for _, name := range []string{"via", "hot", "factors", "reconnect", "plot", "control", "against", "workers"} {
 		c.MarkFlagsMutuallyExclusive("greedy", name)
 	}
 	return c
@@ -101,6 +113,18 @@ func runSurge(c *cobra.Command, a *cli.App, cfg surge.Config, plot string, verbo
 	}
 	_, writeErr := fmt.Fprintf(a.Out, "machine  %s\n%s", r.Machine, r.Text(verbose))
 	return errors.Join(writeErr, err)
+}
+
+// surgeWorkerCommand is the program that member.Main makes of the unit of bench surge, with that program's flags.
+func surgeWorkerCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: surge.WorkerCommand, Short: "Run one worker of bench surge", Hidden: true, DisableFlagParsing: true,
+		RunE: func(c *cobra.Command, args []string) error {
+			program := (&serve.Program{Process: serve.Process{Out: a.Err}, Units: []*processingunit.Unit{surge.Unit()}}).Command()
+			program.SetArgs(append([]string{}, args...)) // nil would mean those of the process
+			return program.ExecuteContext(c.Context())
+		},
+	}
 }
 
 // throttleCommand gives the members of bench surge their quota, until it is stopped or its standard input is closed.
