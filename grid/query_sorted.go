@@ -77,8 +77,8 @@ func (g *Grid) queryPage(ctx context.Context, def *space.Definition, f Filter, o
 }
 
 // QueryWarning returns a warning if a query compares or sorts a field that holds numbers as text and is not
-// declared as a decimal, or compares undeclared text with a time. Otherwise it returns "".
-// sorted are its OrderBy, or the fields that an aggregate ranks. It
+// declared as a decimal, compares undeclared text with a time, or orders a column without its collation. Otherwise it
+// returns "". sorted are its OrderBy, or the fields that an aggregate ranks. It
 // judges by a few entries, which it reads at most once a minute. Queries log the same warning, once.
 func (g *Grid) QueryWarning(ctx context.Context, spaceName string, f Filter, sorted ...string) string {
 	def, err := g.Describe(ctx, spaceName)

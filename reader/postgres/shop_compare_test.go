@@ -24,6 +24,8 @@ type comparedColumn struct {
 	refuses, refused, named string
 	// indexed columns are also in a second table, with an index each.
 	indexed bool
+	// byBytes columns have a collation. They agree with COLLATE "C", and their orders have a warning.
+	byBytes bool
 }
 
 const (
@@ -55,8 +57,8 @@ var comparedColumns = []comparedColumn{
 		typ: `text COLLATE "C"`, rows: "'a'; 'B'; 'é'; 'É'; 'ſ'; ''", spellings: "'a'; 'a '; 'A'", indexed: true,
 		conditions: "@ ilike 'b'; @ ilike 'é'; @ ilike 'S%'; @ like '_'; @ like 'a'",
 	},
-	{typ: "text COLLATE english", rows: "'a'; 'B'; 'é'", spellings: "'a'", conditions: "@ like 'a%'; @ ilike 'É'", refuses: refusesOrder, named: "text with a collation"},
-	{typ: "word", rows: "'a'; 'B'", spellings: "'a'", refuses: refusesOrder, named: "text with a collation"},
+	{typ: "text COLLATE english", rows: "'a'; 'B'; 'é'", spellings: "'a'", conditions: "@ like 'a%'; @ ilike 'É'", byBytes: true},
+	{typ: "word", rows: "'a'; 'B'", spellings: "'a'", byBytes: true},
 	{typ: "text COLLATE caseless", rows: "'a'; 'A'", spellings: "'a'", refuses: refusesAll, refused: "@ like 'a%'", named: "text with a nondeterministic"},
 	{
 		typ: `character(3) COLLATE "C"`, rows: "'R'; 'R a'; 'Q'; 'aR'; ''", spellings: "'R'; 'R '; 'R      '", named: "char",
@@ -164,6 +166,9 @@ func TestTypesCompareAsInSQL(t *testing.T) {
 	s.must(err)
 	for i, c := range comparedColumns {
 		o := typeOracle{shop: s, conn: conn, comparedColumn: c, space: "typed", name: fmt.Sprint("c", i)}
+		if o.collation(); c.byBytes {
+			o.query(`CREATE TEMPORARY TABLE typed AS SELECT id, @ COLLATE "C" AS @ FROM typed`) // it hides the real one
+		}
 		o.filters()
 		o.orders()
 		o.aggregates()
@@ -171,6 +176,20 @@ func TestTypesCompareAsInSQL(t *testing.T) {
 			o.filters()
 			o.orders()
 		}
+		if c.byBytes {
+			o.query("DROP TABLE pg_temp.typed")
+		}
+	}
+}
+
+// collation requires a warning for the orders and ranges of a column with a collation, and for nothing else.
+func (o *typeOracle) collation() {
+	o.Helper()
+	warns := func(f grid.Filter, sorted ...string) bool {
+		return strings.Contains(o.g.QueryWarning(o.Context(), o.space, f, sorted...), "collation")
+	}
+	if order := warns(nil, "-"+o.name); order != o.byBytes || o.byBytes && (!warns(grid.Where(o.name+" > 'a'")) || warns(grid.Where(o.name+" = 'a'"))) {
+		o.Errorf("%s: the warning of an order is %v, or that of a filter is wrong", o.typ, order)
 	}
 }
 

@@ -41,17 +41,37 @@ func (h *Handle) NumericTextWarning(ctx context.Context, id space.ID, template, 
 	if def, path, word := h.timeText(ctx, id, template, condition); def != nil {
 		return declared.TimeTextWarning(def, path, word)
 	}
+	if def, ok := h.Router.State().SpaceByID(id); ok {
+		if f := declared.CollatedField(def, condition, sorted); f != nil {
+			return declared.CollationWarning(def, *f)
+		}
+	}
 	return ""
 }
 
 // WarnOfNumericText logs that warning once for each field, since iterators and Redis replies cannot carry it.
 func (h *Handle) WarnOfNumericText(ctx context.Context, id space.ID, condition []byte, sorted ...string) {
+	h.warnOfCollation(id, condition, sorted)
 	def, path := h.numericText(ctx, id, condition, sorted)
 	if def == nil {
 		return
 	}
 	if _, warned := h.hints.numericTextWarned.LoadOrStore(textField{id, path}, struct{}{}); !warned {
 		cmp.Or(h.Log, h.Host.Logger(), slog.Default()).Warn("a search compares numbers as text", "space", def.Name, "hint", declared.NumericTextWarning(def, path))
+	}
+}
+
+func (h *Handle) warnOfCollation(id space.ID, condition []byte, sorted []string) {
+	def, ok := h.Router.State().SpaceByID(id)
+	if !ok {
+		return
+	}
+	f := declared.CollatedField(def, condition, sorted)
+	if f == nil {
+		return
+	}
+	if _, warned := h.hints.numericTextWarned.LoadOrStore(textField{id, f.Path}, struct{}{}); !warned {
+		cmp.Or(h.Log, h.Host.Logger(), slog.Default()).Warn("a search orders text without its collation", "space", def.Name, "hint", declared.CollationWarning(def, *f))
 	}
 }
 

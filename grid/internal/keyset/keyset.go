@@ -84,7 +84,7 @@ func (q *Query) bindSQLType(t sqltype.Type) error {
 }
 
 func (q *Query) bindColumn(c sqltype.Column) error {
-	if !c.Ordered() {
+	if !c.Comparable() {
 		return &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: field %s is of type %s, which the grid cannot order as SQL does", q.def.Name, q.Sort.By, c.Name()),
 			Hint: c.Hint(q.Sort.By),

@@ -85,7 +85,7 @@ func (s *Spec) checkMarks() error {
 		switch {
 		case !x.Groups() && (slices.Contains(s.GroupBy, x.path) || uses(FuncDistinct)):
 			what = "group"
-		case !x.Ordered() && (uses(FuncMin, FuncMax, FuncTop, FuncBottom) || slices.ContainsFunc(s.OrderBy, func(o Order) bool { return o.Name == x.path })):
+		case !x.Comparable() && (uses(FuncMin, FuncMax, FuncTop, FuncBottom) || slices.ContainsFunc(s.OrderBy, func(o Order) bool { return o.Name == x.path })):
 			what = "order"
 		default:
 			continue

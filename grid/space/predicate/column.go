@@ -71,11 +71,8 @@ func (b *columnBinder) leaf(c cond) (cond, *Error) {
 		return b.elements(c, fields)
 	}
 	for i := range fields {
-		switch f := &fields[i]; {
-		case !f.Comparable():
+		if f := &fields[i]; !f.Comparable() {
 			return cond{}, f.refuse(&c, f.Hint(f.path), "which the grid cannot compare as SQL does")
-		case c.op.ordering() && !f.Ordered():
-			return cond{}, f.refuse(&c, f.Hint(f.path), "which the grid cannot order as SQL does")
 		}
 	}
 	switch {

@@ -16,7 +16,7 @@ const (
 	MarkReal             Mark = "real"
 	MarkDouble           Mark = "double"
 	MarkASCII            Mark = "ascii"            // text in the locale C, where only ASCII letters have a case
-	MarkCollated         Mark = "collated"         // text whose order is not that of its bytes
+	MarkCollated         Mark = "collated"         // text that SQL orders otherwise than the grid, which goes by bytes and warns
 	MarkNondeterministic Mark = "nondeterministic" // text that may equal other bytes
 	MarkCaseless         Mark = "caseless"         // citext
 	MarkOmitted          Mark = "omitted"          // a column whose SQL type had no room in the definition
@@ -101,8 +101,6 @@ func (c Column) Name() string {
 		name = string(c.Mark)
 	case MarkDouble:
 		name = "double precision"
-	case MarkCollated:
-		return name + ` with a collation other than "C"`
 	case MarkNondeterministic:
 		return name + " with a nondeterministic collation"
 	case MarkOmitted:
@@ -122,9 +120,6 @@ func (c Column) Comparable() bool {
 
 // Groups is Comparable for groups and distinct values. Those go by bytes, and a number in a document has several forms.
 func (c Column) Groups() bool { return c.Comparable() && c.SQL.Element().Kind() != Document }
-
-// Ordered reports whether the mark lets the grid order values as SQL does.
-func (c Column) Ordered() bool { return c.Comparable() && c.Mark != MarkCollated }
 
 // Hint says how to have the values compared as they are stored, after a refusal because of the mark.
 func (c Column) Hint(path string) string {
