@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
 const (
@@ -63,6 +64,7 @@ func NewPoller(g *grid.Grid, c Config) *Poller {
 // Run starts calls until taking ends, and then waits for them. They run under working.
 func (p *Poller) Run(taking, working context.Context) {
 	defer p.calls.Wait()
+	working = admission.WithoutShedding(working) // the calls are bounded, and a refused one would only come again
 	for taking.Err() == nil {
 		next := time.Now().Add(lookahead)
 		if err := p.pass(taking, working, p.g.Wall().Add(lookahead)); err != nil && taking.Err() == nil {
