@@ -52,7 +52,7 @@ func (g *Gate) sample() {
 	}
 	paced := g.pacer.oldest(now)
 	s.schedulerDelay = max(s.took-sampleInterval, paced, time.Duration(g.long.waited.Swap(0)))
-	s.waiting, s.shedding = s.waiting || paced > 0, g.mu.shedding.active(now)
+	s.waiting = s.waiting || paced > 0
 	s.open = g.arrived.Load() > minGrowth+2*g.returned.Load()
 	g.watchBacklogLocked(now)
 	g.mu.limiter.add(s)

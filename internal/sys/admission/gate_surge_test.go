@@ -32,7 +32,7 @@ func TestFewCallersOfASurgeTimeOut(t *testing.T) {
 		})
 		mean := time.Duration(latency.Load() / served.Load())
 		t.Logf("in the first second, %d were served and %d timed out; later %d timed out, and the mean was %v", firstServed.Load(), first.Load(), later.Load(), mean)
-		if firstServed.Load() < int64(time.Second/cost)*9/10 || first.Load() > 150 || later.Load() > 0 || mean > targetLatency {
+		if firstServed.Load() < int64(time.Second/cost)*9/10 || first.Load() > 150 || later.Load() > 0 || mean > targetLatency+2*shedWait {
 			t.Fail()
 		}
 	})
@@ -74,7 +74,11 @@ func TestClosedLoopThatStartsSlowly(t *testing.T) {
 			for range x.callers {
 				all.Go(func() {
 					var stamp Stamp
-					closedLoop(1, 3*time.Second, func() { _, _ = s.overSocket(t.Context(), &stamp, x.patience) })
+					closedLoop(1, 3*time.Second, func() {
+						if _, err := s.overSocket(t.Context(), &stamp, x.patience); err != nil {
+							time.Sleep(forever) // or it would fail again in the same instant
+						}
+					})
 				})
 				time.Sleep(x.interval)
 			}
@@ -82,6 +86,19 @@ func TestClosedLoopThatStartsSlowly(t *testing.T) {
 				t.Errorf("%+v: %d were refused, and %d of %d in time", x, s.refused.Load(), s.inTime.Load(), s.served.Load())
 			}
 		})
+	}
+}
+
+// While callers give up, the limit does not collapse if requests are slow however few run.
+func TestLimitKeepsItsFloorWhileRefusalsSlowAllRequests(t *testing.T) {
+	const latency = targetLatency * 3 / 2
+	l := limiter{limit: 100}
+	for range 200 {
+		completed := time.Duration(l.limit) * fullRequest * sampleInterval / latency
+		l.add(sample{took: sampleInterval, running: l.limit, completed: completed, waiting: true, givingUp: true, schedulerDelay: longDelay})
+	}
+	if l.limit != minLimit {
+		t.Errorf("the limit is %d", l.limit)
 	}
 }
 
@@ -93,7 +110,7 @@ func TestBurstOfSlowRequestsOverSockets(t *testing.T) {
 			open := func() time.Time { return time.Time{} }
 			g.PaceRead(0, open)
 			ticket, err := g.Enter(t.Context(), &Request{GaveUp: open})
-			if err != nil || time.Since(began) > 8*sampleInterval {
+			if err != nil || time.Since(began) > 12*sampleInterval {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
 			time.Sleep(300 * time.Millisecond)

@@ -9,8 +9,6 @@ const (
 	// targetLatency is the mean time in a slot while a resource is saturated. Group commit needs concurrency, so it is
 	// far above the latency of an idle member, and yet well below what callers wait.
 	targetLatency = 125 * time.Millisecond
-	// surgeLatency replaces it while the gate sheds load, when refusals need a good part of the processors.
-	surgeLatency = 80 * time.Millisecond
 	// sheddingLatency is the target while callers give up, and no resource is known to be saturated. It is higher,
 	// because the latency may be that of the network or of a handler, which a lower limit would not reduce.
 	sheddingLatency = 200 * time.Millisecond
@@ -20,6 +18,9 @@ const (
 	// minLimit is the lowest limit, in slots, and minLimitGivingUp the one while callers give up.
 	minLimit         = 16
 	minLimitGivingUp = 4
+	// The limit stays at minLimit even then, up to floorLatency. While refusals keep the processors busy, a request is
+	// slow however few run, and a lower limit would only lose the batches.
+	floorLatency = 2 * targetLatency
 	// longDelay is the scheduler's delay that sets a limit even if few requests run at once. Requests that never block
 	// wait before the gate, in the scheduler.
 	longDelay = 50 * time.Millisecond
@@ -53,7 +54,6 @@ type sample struct {
 	completed         time.Duration
 	waiting, givingUp bool
 	open              bool // most requests have come over connections that had not just been answered
-	shedding          bool
 	schedulerDelay    time.Duration
 	logDelay          time.Duration
 }
@@ -93,7 +93,7 @@ func (l *limiter) add(s sample) {
 	resource, target := l.saturated(&s)
 	ideal := max(minLimit, l.completedIn(target))
 	if s.givingUp {
-		ideal = max(minLimitGivingUp, l.completedIn(target))
+		ideal = max(minLimitGivingUp, l.completedIn(target), min(minLimit, l.completedIn(floorLatency)))
 	}
 	switch {
 	case l.limit == 0:
@@ -121,11 +121,9 @@ func (l *limiter) add(s sample) {
 // queue, where they can still be refused.
 func (l *limiter) raiseCeiling(s *sample) {
 	switch idle := s.schedulerDelay < minDelay; {
-	case s.open && idle:
-		l.ceiling = l.slots() * 3 / 2
-	case idle:
+	case idle && !s.open:
 		l.ceiling = l.slots() * 15 / 4
-	case !s.open:
+	case idle || !s.open:
 		l.ceiling = l.slots() * 5 / 4
 	}
 }
@@ -143,15 +141,11 @@ func (l *limiter) saturated(latest *sample) (Resource, time.Duration) {
 	if inLease := l.completedIn(slotLease); inLease > latest.running {
 		latency = slotLease * time.Duration(latest.running) / time.Duration(inLease)
 	}
-	target := targetLatency
-	if latest.shedding {
-		target = surgeLatency
-	}
 	switch most := max(minDelay, latency/delayShare) * time.Duration(min(l.count, windowSamples)); {
 	case log > max(most, scheduler):
-		return Log, target
+		return Log, targetLatency
 	case scheduler > most:
-		return CPU, target
+		return CPU, targetLatency
 	case latest.givingUp:
 		return Latency, sheddingLatency
 	}
