@@ -193,7 +193,8 @@ func TestTimersAtAnyDistance(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		const year = 365 * 24 * time.Hour
 		unit := clockUnit{before: func(tx *grid.Tx, timers *processingunit.Timers[reminder], r reminder) error {
-			if r.At = r.At.Add(year); r.Name != "yearly" {
+			r.At = r.At.Add(year)
+			if r.Name != "yearly" {
 				return nil
 			}
 			return timers.Set(tx, r.Name, r.At, r)

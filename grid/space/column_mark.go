@@ -91,7 +91,8 @@ func (d *Definition) appendMarks(dst []byte) []byte {
 func readMarks(d *Definition, from *decoder) {
 	for i := range d.Fields {
 		mark, known := sqltype.MarkOf(from.u8())
-		if d.Fields[i].Column = string(mark); !known {
+		d.Fields[i].Column = string(mark)
+		if !known {
 			from.fail()
 		}
 	}

@@ -138,7 +138,8 @@ func (r *Ranking) ranked(e *Entry) (x rankedEntry, ok bool) {
 	if x.Entry = *e; r.sort.By == "" {
 		return x, true
 	}
-	if x.by, ok = r.sort.valueIn(e.Value); !ok || e.Kind != KindFields {
+	x.by, ok = r.sort.valueIn(e.Value)
+	if !ok || e.Kind != KindFields {
 		return x, false
 	}
 	if r.sort.hasKeys() {

@@ -172,7 +172,8 @@ func TestTypesCompareAsInSQL(t *testing.T) {
 		o.filters()
 		o.orders()
 		o.aggregates()
-		if o.space = "indexed"; c.indexed {
+		o.space = "indexed"
+		if c.indexed {
 			o.filters()
 			o.orders()
 		}

@@ -138,7 +138,8 @@ func putField(e *codec.Encoder, f *space.Field) {
 func field(d *codec.Decoder) space.Field {
 	f := space.Field{Path: d.String(space.MaxNameBytes), Type: predicate.Type(d.Byte())}
 	marked := f.Type&markFollows != 0
-	if f.Type &^= markFollows; f.Type&sqlTypeFollows != 0 {
+	f.Type &^= markFollows
+	if f.Type&sqlTypeFollows != 0 {
 		f.Type, f.SQL = f.Type&^sqlTypeFollows, d.String(space.MaxExtraBytes)
 		if f.SQL == "" {
 			f.Type |= sqlTypeFollows // an unknown type, which the alteration refuses
@@ -148,7 +149,8 @@ func field(d *codec.Decoder) space.Field {
 		f.Precision, f.Scale = d.Byte(), d.Byte()
 	}
 	if marked {
-		if f.Column = d.String(space.MaxNameBytes); f.Column == "" {
+		f.Column = d.String(space.MaxNameBytes)
+		if f.Column == "" {
 			f.Type |= markFollows // an unknown type too
 		}
 	}

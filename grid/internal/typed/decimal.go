@@ -89,7 +89,8 @@ func (c Condition) withDecimals(def *space.Definition) Condition {
 	if c.err != nil || c.p == nil || def == nil {
 		return c
 	}
-	if c.p, c.err = def.BindColumns(c.p); c.err == nil && def.HasDecimals() {
+	c.p, c.err = def.BindColumns(c.p)
+	if c.err == nil && def.HasDecimals() {
 		decimals := *def
 		if def.HasSQLTypes() || def.HasColumns() { // SQL types are bound after the arguments
 			decimals.Fields = declared.SQLAtLevel(def.Fields, space.LevelDecimal)

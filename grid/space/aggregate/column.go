@@ -30,7 +30,8 @@ func (s *Spec) bindMarks(def *space.Definition) {
 			continue
 		}
 		column := def.Column(f.Path)
-		if s.marked = append(s.marked, markedPath{f.Path, column}); column.Cast() != sqltype.NoCast {
+		s.marked = append(s.marked, markedPath{f.Path, column})
+		if column.Cast() != sqltype.NoCast {
 			s.casts = append(s.casts, castPath{f.Path, column.Cast()})
 		}
 	}
@@ -109,7 +110,8 @@ func (s *Spec) appendCasts(dst []byte) []byte {
 func (s *Spec) readCasts(d *decoder) {
 	for range d.count(MaxGroupBy+MaxColumns, 2) {
 		x := castPath{string(d.bytes()), sqltype.Cast(d.byte())}
-		if s.casts = append(s.casts, x); x.cast == sqltype.NoCast || !x.cast.Sorts() {
+		s.casts = append(s.casts, x)
+		if x.cast == sqltype.NoCast || !x.cast.Sorts() {
 			d.fail()
 		}
 	}

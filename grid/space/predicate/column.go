@@ -97,7 +97,8 @@ func (b *columnBinder) cast(t term) term {
 	}
 	t.kids = slices.Clone(t.kids)
 	for i := range t.kids {
-		if t.kids[i] = b.cast(t.kids[i]); t.kids[i].cast != sqltype.NoCast {
+		t.kids[i] = b.cast(t.kids[i])
+		if t.kids[i].cast != sqltype.NoCast {
 			t.cast = sqltype.AsDouble
 		}
 	}
@@ -126,7 +127,8 @@ func (b *columnBinder) elements(c cond, fields []columnField) (cond, *Error) {
 		}
 		c, b.changed = cond{op: op, left: c.left, element: &cond{op: opEq, left: term{op: termField, path: self}, right: c.right}}, true
 	}
-	if c.left = b.castTo(c.left, list.ListCast()); c.element == nil {
+	c.left = b.castTo(c.left, list.ListCast())
+	if c.element == nil {
 		return c, nil
 	}
 	inner := columnBinder{columnOf: func(path string) sqltype.Column {
@@ -256,7 +258,8 @@ func (b *columnBinder) castNumerics(t term) term {
 	}
 	t.kids = slices.Clone(t.kids)
 	for i := range t.kids {
-		if t.kids[i] = b.castNumerics(t.kids[i]); t.kids[i].cast != sqltype.NoCast {
+		t.kids[i] = b.castNumerics(t.kids[i])
+		if t.kids[i].cast != sqltype.NoCast {
 			t.cast = sqltype.AsDouble
 		}
 	}

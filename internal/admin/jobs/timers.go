@@ -39,7 +39,8 @@ func (q *Queue) listTimers(ctx context.Context, s Selection) (*Listing, error) {
 // addTimers adds the timers that match a filter to a listing, earliest first, until it has limit jobs.
 func (q *Queue) addTimers(ctx context.Context, l *Listing, state State, f grid.Filter, limit int) error {
 	count, err := q.g.Count(ctx, q.def.Name, f)
-	if l.Counts[state] = int(count); err != nil || count == 0 || len(l.Jobs) >= limit {
+	l.Counts[state] = int(count)
+	if err != nil || count == 0 || len(l.Jobs) >= limit {
 		return err
 	}
 	page, err := q.g.QueryPage(ctx, q.def.Name, f, grid.QueryOptions{OrderBy: jobstate.TimerDueField, Limit: limit - len(l.Jobs)})

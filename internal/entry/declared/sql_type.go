@@ -47,7 +47,8 @@ func CutField(text string) (path, word string) {
 func SQLAtLevel(fields []space.Field, level space.Level) []space.Field {
 	fields = slices.Clone(fields)
 	for i := 0; level < space.LevelColumns && i < len(fields); i++ {
-		if fields[i].Column = ""; level < space.LevelConstraints {
+		fields[i].Column = ""
+		if level < space.LevelConstraints {
 			fields[i].SQL = ""
 		}
 	}
@@ -93,7 +94,8 @@ func shorten(fields []space.Field) bool {
 		t := sqltype.Type(fields[longest].SQL)
 		fields[longest].SQL = longEnum + string(t[len(t.Element()):])
 	case last >= 0:
-		if fields[last].SQL = ""; fields[last].Column != "" {
+		fields[last].SQL = ""
+		if fields[last].Column != "" {
 			fields[last].Column = string(sqltype.MarkOmitted)
 		}
 	}

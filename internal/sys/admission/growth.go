@@ -39,17 +39,20 @@ func (g *growth) due(now time.Time) bool { return now.Sub(g.measured) >= growthP
 
 // add ends a period.
 func (g *growth) add(s backlogSample, now time.Time) {
-	if g.periods++; s.waiting < g.peak+minGrowth {
+	g.periods++
+	if s.waiting < g.peak+minGrowth {
 		g.periods = 0
 	}
 	steep := g.periods > 0 && s.waiting >= g.peak+s.completed/2
 	if steep && g.periods > 1 {
 		g.steep = now
 	}
-	if g.openPeriods++; !steep || !s.open {
+	g.openPeriods++
+	if !steep || !s.open {
 		g.openPeriods = 0
 	}
-	if g.measured = now; s.waiting > g.peak || s.waiting < g.peak/2 {
+	g.measured = now
+	if s.waiting > g.peak || s.waiting < g.peak/2 {
 		g.peak = s.waiting
 	}
 }

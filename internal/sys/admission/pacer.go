@@ -77,7 +77,8 @@ func (p *readPacer) nextRound(shedding bool) {
 	for first := true; p.turns > 0 && p.waiters.Len() > 0; first = false {
 		next := p.waiters.Front()
 		if since := next.Value.(pacedRead).since; shedding && !since.IsZero() {
-			if p.stale++; p.stale > staleTurns || time.Since(since) <= maxAge {
+			p.stale++
+			if p.stale > staleTurns || time.Since(since) <= maxAge {
 				next, p.stale = p.waiters.Back(), 0
 			}
 		}

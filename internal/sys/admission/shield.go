@@ -110,7 +110,8 @@ func (s *Shield) enqueue(ctx context.Context, from origin, m *mark) (Permit, *sh
 	}
 	w := &shieldWaiter{origin: from, since: now, patience: patienceOf(ctx, now), done: make(chan struct{})}
 	w.element = s.queues[from].PushBack(w)
-	if s.waiting++; !s.ticking {
+	s.waiting++
+	if !s.ticking {
 		s.ticking = true
 		time.AfterFunc(shieldPeriod, s.tick)
 	}
@@ -145,7 +146,8 @@ func (s *Shield) tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advanceLocked(time.Now())
-	if s.ticking = s.waiting > 0; s.ticking {
+	s.ticking = s.waiting > 0
+	if s.ticking {
 		time.AfterFunc(shieldPeriod, s.tick)
 	}
 }
@@ -203,11 +205,13 @@ func (s *Shield) trimLocked(from origin, now time.Time) {
 // nextOriginLocked returns the origin whose turn it is. There must be a waiter.
 func (s *Shield) nextOriginLocked() origin {
 	admitted := int64(s.queues[fromAdmitted].Len())
-	if s.turns++; admitted == s.waiting || admitted > 0 && s.turns%othersTurn != 0 {
+	s.turns++
+	if admitted == s.waiting || admitted > 0 && s.turns%othersTurn != 0 {
 		return fromAdmitted
 	}
 	for {
-		if s.next = (s.next + 1) % fromAdmitted; s.queues[s.next].Len() > 0 {
+		s.next = (s.next + 1) % fromAdmitted
+		if s.queues[s.next].Len() > 0 {
 			return s.next
 		}
 	}

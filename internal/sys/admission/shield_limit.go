@@ -62,13 +62,16 @@ func (l *shieldLimit) fail() (many bool) {
 // adapt ends a period.
 func (l *shieldLimit) adapt(took time.Duration, running int64) {
 	s := l.latest
-	if s.took += took; s.completed == 0 {
-		if l.latest = s; s.failed > 0 && s.took >= stallTime+slotLease {
+	s.took += took
+	if s.completed == 0 {
+		l.latest = s
+		if s.failed > 0 && s.took >= stallTime+slotLease {
 			l.limit, l.latest = max(minLimitGivingUp, l.limit*3/4), shieldSample{took: stallTime}
 		}
 		return
 	}
-	if l.latest = (shieldSample{}); s.took >= stallTime { // it says nothing about the throughput
+	l.latest = (shieldSample{})
+	if s.took >= stallTime { // it says nothing about the throughput
 		return
 	}
 	l.window[l.count%shieldPeriods] = s

@@ -97,7 +97,8 @@ func (c *cluster) measureSales(ctx context.Context, result *Sales) error {
 	}); err != nil {
 		return err
 	}
-	if result.Capacity = tally(closedLoops, c.cfg.Warmup, c.cfg.Duration, patientTimeout); result.Capacity.Succeeded == 0 {
+	result.Capacity = tally(closedLoops, c.cfg.Warmup, c.cfg.Duration, patientTimeout)
+	if result.Capacity.Succeeded == 0 {
 		return errors.New("surge: no sale succeeded in the closed loop (try a longer duration)")
 	}
 	surges := map[*Surge][]sample{}
