@@ -49,7 +49,8 @@ func newBoxOffice(o processingunit.RoomOptions) *processingunit.Unit {
 			w.WriteHeader(http.StatusUnprocessableEntity)
 			fmt.Fprintf(w, `{"refusal":%q}`, refusal.Code)
 		} else if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
+			w.WriteHeader(http.StatusInternalServerError)
+			fmt.Fprint(w, err)
 		}
 	}))
 	return u
@@ -77,9 +78,12 @@ type visitor struct {
 }
 
 type roomAnswer struct {
-	Refusal, State, Replaced, Ticket string
-	Position                         int64
-	WaitSeconds                      int64 `json:"wait_seconds"`
+	Refusal     string `json:"refusal"`
+	State       string `json:"state"`
+	Replaced    string `json:"replaced"`
+	Ticket      string `json:"ticket"`
+	Position    int64  `json:"position"`
+	WaitSeconds int64  `json:"wait_seconds"`
 
 	response *httptest.ResponseRecorder
 }

@@ -225,8 +225,8 @@ func TestTimersSurviveAColdStartAndARestore(t *testing.T) {
 	defer cancel()
 	now, first, restored, backup := time.Now(), t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	// run starts a member whose clock is some hours ahead, and closes it once the timers that are due have fired.
-	run := func(dir string, hours time.Duration, want map[string]int, then func(*grid.Grid)) {
-		g := must(grid.Open(ctx, grid.Config{Name: "m1", Dir: dir, Partitions: 2, Wall: func() time.Time { return time.Now().Add(hours * time.Hour) }}))
+	run := func(dir string, hours int, want map[string]int, then func(*grid.Grid)) {
+		g := must(grid.Open(ctx, grid.Config{Name: "m1", Dir: dir, Partitions: 2, Wall: func() time.Time { return time.Now().Add(time.Duration(hours) * time.Hour) }}))
 		defer func() { wantError(t, g.Close(), nil) }()
 		wantError(t, clockUnit{}.with(t)().Deploy(ctx, g), nil)
 		for must(g.Count(ctx, reminderQueue, grid.Where("due <= ?", g.Wall()))) > 0 {

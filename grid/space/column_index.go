@@ -55,7 +55,7 @@ func (f *filter) castBound(path string, cast sqltype.Cast) (predicate.Bound, boo
 func withNullsLast(spans []span) []span {
 	split := make([]span, 0, 2*len(spans))
 	for _, s := range spans {
-		if uint32(s.high.hi) == lastPlace.hi && s.high.lo == lastPlace.lo { // no value has that place
+		if s.high.hi&math.MaxUint32 == uint64(lastPlace.hi) && s.high.lo == lastPlace.lo { // no value has that place
 			s.high.lo--
 		}
 		if isNullKey(s.low.hi, s.low.lo) && !s.point() {

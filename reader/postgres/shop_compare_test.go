@@ -183,6 +183,15 @@ func TestTypesCompareAsInSQL(t *testing.T) {
 	}
 }
 
+// typeOracle compares the answers about one column.
+type typeOracle struct {
+	*shop
+	comparedColumn
+	conn        *pgx.Conn
+	space, name string
+	ranks       []string // each is a key and its rank
+}
+
 // collation requires a warning for the orders and ranges of a column with a collation, and for nothing else.
 func (o *typeOracle) collation() {
 	o.Helper()
@@ -192,15 +201,6 @@ func (o *typeOracle) collation() {
 	if order := warns(nil, "-"+o.name); order != o.byBytes || o.byBytes && (!warns(grid.Where(o.name+" > 'a'")) || warns(grid.Where(o.name+" = 'a'"))) {
 		o.Errorf("%s: the warning of an order is %v, or that of a filter is wrong", o.typ, order)
 	}
-}
-
-// typeOracle compares the answers about one column.
-type typeOracle struct {
-	*shop
-	comparedColumn
-	conn        *pgx.Conn
-	space, name string
-	ranks       []string // each is a key and its rank
 }
 
 // column puts the column's name in place of each @ that is not in the operator @>.

@@ -43,7 +43,7 @@ func (v *visit) give(t *ticket, text string) {
 	if v.r.Header.Get("Sec-Fetch-Site") == "cross-site" && v.r.Method != http.MethodGet {
 		return // the browser has withheld its cookie, which this one would replace
 	}
-	http.SetCookie(v.w, &http.Cookie{
+	http.SetCookie(v.w, &http.Cookie{ //nolint:gosec // a browser would drop a secure cookie of a site without TLS
 		Name: v.room.cookieOf(t.user), Value: text, Path: "/", MaxAge: int(cookieAge.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
 		Secure: v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https",
 	})
@@ -70,7 +70,7 @@ func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
 	title, text := describe(p)
 	switch asPage := v.begin(status, retry); {
 	case !asPage:
-		_ = json.NewEncoder(v.w).Encode(answerJSON{ // the client has left if it fails
+		v.writeJSON(&answerJSON{
 			Refusal: refusal, Error: title + " " + text, Effect: "none", State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
 			Replaced: p.Replaced, Ticket: ticket,
 		})
@@ -87,7 +87,11 @@ func (v *visit) refuse(status int, refusal, text string, retry time.Duration) {
 		v.writePage(http.StatusText(status), text, retry > 0)
 		return
 	}
-	_ = json.NewEncoder(v.w).Encode(answerJSON{Refusal: refusal, Error: text, Effect: "none"}) // the client has left if it fails
+	v.writeJSON(&answerJSON{Refusal: refusal, Error: text, Effect: "none"})
+}
+
+func (v *visit) writeJSON(a *answerJSON) {
+	_ = json.NewEncoder(v.w).Encode(a) //nolint:errchkjson // it fails only if the client has left
 }
 
 // begin sends the header of a response, and reports whether a page must follow, or else JSON.

@@ -151,7 +151,7 @@ func Remove(ctx context.Context, g *grid.Grid, unit, name string, force bool) er
 	err = g.Transact(ctx, func(tx *grid.Tx) error {
 		s, err := e.settings.In(tx).Take(settingsKey(unit, name))
 		if err != nil || s.Room == "" {
-			return cmp.Or(err, error(grid.ErrNotFound))
+			return cmp.Or(err, grid.ErrNotFound)
 		}
 		stored, err := e.progress.In(tx).Take(s.Key + progressSuffix)
 		switch p := stored.progress(); {

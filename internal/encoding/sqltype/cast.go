@@ -26,7 +26,7 @@ const (
 	AsTimestamp
 	// AsLower puts ASCII letters in lower case.
 	AsLower
-	// These yield the elements of an array as one list, whatever its dimensions and bounds.
+	// AsTexts and those after it yield the elements of an array as one list, whatever its dimensions and bounds.
 	AsTexts
 	AsChars
 	AsNumbers

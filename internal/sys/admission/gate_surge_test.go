@@ -94,7 +94,7 @@ func TestLimitKeepsItsFloorWhileRefusalsSlowAllRequests(t *testing.T) {
 	const latency = targetLatency * 3 / 2
 	l := limiter{limit: 100}
 	for range 200 {
-		completed := time.Duration(l.limit) * fullRequest * sampleInterval / latency
+		completed := time.Duration(l.limit * int64(fullRequest) * int64(sampleInterval) / int64(latency))
 		l.add(sample{took: sampleInterval, running: l.limit, completed: completed, waiting: true, givingUp: true, schedulerDelay: longDelay})
 	}
 	if l.limit != minLimit {

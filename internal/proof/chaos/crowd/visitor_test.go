@@ -44,9 +44,9 @@ func newBalancer(addrs []string) *balancer {
 
 // answer is a response with its times. Its status is 0 if none came.
 type answer struct {
-	Refusal, Replaced string
-	Position          int64
-	Seat              int
+	Refusal  string `json:"refusal"`
+	Replaced string `json:"replaced"`
+	Seat     int    `json:"seat"`
 
 	status, worker int
 	ticket         string

@@ -162,6 +162,12 @@ func (s *Sales) writeCapacity(b *strings.Builder, name string) {
 		name, c.Goodput, capacityCallers, c.SuccessP50, c.SuccessP99, c.Refused, c.TimedOut, c.Failed)
 }
 
+// table is filled column by column. Rows appear in the order of their first cell.
+type table struct {
+	names []string
+	cells map[string][]string
+}
+
 // addSurge adds a column. suffix is empty for this build, which alone has goals.
 func (t *table) addSurge(x *Surge, suffix string) {
 	goal, fewTimeouts, normal := "-", "", "NO"
@@ -262,12 +268,6 @@ func verdict(met bool) string {
 		return "met"
 	}
 	return "missed"
-}
-
-// table is filled column by column. Rows appear in the order of their first cell.
-type table struct {
-	names []string
-	cells map[string][]string
 }
 
 func (t *table) addf(row, format string, args ...any) {

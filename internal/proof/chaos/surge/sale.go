@@ -115,7 +115,8 @@ func (c *cluster) seller(ctx context.Context, via string) (*generator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g, g.awaitServers(ctx, max(members, len(c.workers)))
+	err = g.awaitServers(ctx, max(members, len(c.workers)))
+	return g, err
 }
 
 func (c *cluster) scriptSeller(ctx context.Context) (*generator, error) {
