@@ -93,7 +93,11 @@ func (h *hostedHandler) remember(ops []space.Op, call *cluster.Invocation, answe
 
 // recall reads the deduplication record of a call. If there is none, it returns the start of a new one.
 func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, err error) {
-	request := space.Fingerprint(tx.handler.call.Body)
+	body := tx.handler.call.Body
+	if h.Identity != nil {
+		body = h.Identity(body)
+	}
+	request := space.Fingerprint(body)
 	kept, err := tx.read(answerSpace, key, true)
 	if errors.Is(err, ErrNotFound) {
 		return dedupRecord{Request: request}, false, nil

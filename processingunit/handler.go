@@ -35,7 +35,11 @@ type typedHandler[Request, Response any] struct {
 
 // Bounds implements hosting.Bounded.
 func (h typedHandler[Request, Response]) Bounds() hosting.Bounds {
-	return hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true, Across: h.across}
+	b := hosting.Bounds{Slots: h.unit.slots, Timeout: h.timeout, Remember: h.unit.config.Remember, RefuseWrites: true, Across: h.across}
+	if len(h.unit.instance.rooms) > 0 {
+		b.Identity = h.unit.instance.withoutTickets
+	}
+	return b
 }
 
 // namedHandler is a handler added by Handle. Its unit's Config decides whether it may write outside

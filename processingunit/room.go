@@ -116,11 +116,11 @@ func WaitingRoom(u *Unit, name string, o RoomOptions) *Room {
 }
 
 // Ticket returns the ticket of an admitted visitor, in a route that the room guards. Pass it to a method in a field of its
-// request, for [Room.Spend]. It is the same for all requests of one admission.
+// request, for [Room.Spend]. A repeat with the same request id gets the first answer, also if it has another ticket.
 func (r *Room) Ticket(request *http.Request) string { return request.Header.Get(room.Header) }
 
 // Spend uses up a ticket if tx commits, so that one turn in the queue buys once. It returns [ErrTicketSpent] for a
-// ticket that was used, and [ErrTicketInvalid] for one that the room has not admitted. The visitor may go on using the
+// ticket that was used, and [ErrTicketInvalid] for one that is not admitted or has expired. The visitor may go on using the
 // routes until the stay ends, and queues again by sending the header "Spacegrid-Ticket: new".
 func (r *Room) Spend(tx *grid.Tx, ticket string) error { return r.room.Spend(tx, ticket) }
 
@@ -128,7 +128,7 @@ func (r *Room) Spend(tx *grid.Tx, ticket string) error { return r.room.Spend(tx,
 // 1,024 bytes. Those who wait keep their places, and those who were admitted go on.
 func (r *Room) Close(tx *grid.Tx, message string) error { return r.room.SetClosed(tx, true, message) }
 
-// Open undoes [Room.Close] if tx commits, as when a seat has returned. It does not end the operator's pause.
+// Open undoes [Room.Close] if tx commits, as when a seat has returned. It does not undo the operator's pause or close.
 func (r *Room) Open(tx *grid.Tx) error { return r.room.SetClosed(tx, false, "") }
 
 func (r *Room) checkRoutes(parts *instanceParts) error {
@@ -144,6 +144,13 @@ func (r *Room) checkRoutes(parts *instanceParts) error {
 		}
 	}
 	return nil
+}
+
+func (parts *instanceParts) withoutTickets(request []byte) []byte {
+	for _, r := range parts.rooms {
+		request = r.room.WithoutTickets(request)
+	}
+	return request
 }
 
 // guard puts the handlers of routes behind their rooms, and returns the checks for the process at which a request enters.

@@ -26,6 +26,7 @@ type purchase struct {
 	Show   string `grid:"show,key"`
 	Ticket string `grid:"ticket"`
 	Last   bool   `grid:"last"`
+	Return bool   `grid:"return"`
 }
 
 var buyAtBox = processingunit.Method[purchase, bool]{Unit: "box", Name: "buy"}
@@ -35,6 +36,9 @@ func newBoxOffice(o processingunit.RoomOptions) *processingunit.Unit {
 	u := processingunit.New("box")
 	sale := processingunit.WaitingRoom(u, "sale", o)
 	buyAtBox.Handle(u, func(_ context.Context, tx *grid.Tx, p purchase) (bool, error) {
+		if p.Return {
+			return true, sale.Open(tx)
+		}
 		if err := sale.Spend(tx, p.Ticket); err != nil || !p.Last {
 			return true, err
 		}
@@ -205,8 +209,11 @@ func TestRoomShufflesTheEarly(t *testing.T) {
 func TestRoomChecksTickets(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		instances := deployBoxOffice(t, c, processingunit.RoomOptions{Stay: time.Minute, Login: func(r *http.Request) (string, error) {
-			if r.Header.Get("User") == "banned" {
+			switch r.Header.Get("User") {
+			case "banned":
 				return "", processingunit.Refusal("banned")
+			case "unforeseen":
+				panic("a bug")
 			}
 			return r.Header.Get("User"), nil
 		}})
@@ -219,6 +226,7 @@ func TestRoomChecksTickets(t *testing.T) {
 		ann := as("ann", "")
 		ticket := ann.expect(t, u, "GET /", admitted).response.Header().Get(room.Header)
 		as("banned", ticket).expect(t, u, "GET /", "401 banned 0")
+		as("unforeseen", ticket).expect(t, u, "GET /", "503 unavailable 0")
 
 		var buying sync.WaitGroup
 		answers := make([]string, 6)
@@ -309,8 +317,33 @@ func TestRoomClosesWhenSoldOut(t *testing.T) {
 		if _, err := room.Set(t.Context(), g, "box", "sale", &room.Change{Active: new(int64(-1))}); !errors.Is(err, grid.ErrInvalid) {
 			t.Errorf("a negative limit: %v", err)
 		}
+		setRoom(t, g, room.Change{Closed: new(true), Message: "Cancelled."})
+		must(buyAtBox.Call(t.Context(), g, purchase{Show: "gala", Return: true}))
+		time.Sleep(time.Second)
+		eve.expect(t, u, "GET /", "410 closed 1") // a seat that returns does not undo the operator's close
 		setRoom(t, g, room.Change{Closed: new(false)})
 		eve.expect(t, u, "GET /", admitted)
+	})
+}
+
+// A client that has lost its ticket with the response gets the first answer when it repeats the request. And a member that
+// serves no visitors knows when a ticket has expired, also after the stay was shortened.
+func TestRoomTicketsInCalls(t *testing.T) {
+	groupstest.RunBoth(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, u, g := t.Context(), deployBoxOffice(t, c, processingunit.RoomOptions{})[3], c.Dial()
+		ticket := func() string {
+			return newVisitor(0).expect(t, u, "GET /", admitted).response.Header().Get(room.Header)
+		}
+		first, second := ticket(), ticket()
+		must(buyAtBox.CallOnce(ctx, g, "order", purchase{Show: "gala", Ticket: first}))
+		must(buyAtBox.CallOnce(ctx, g, "order", purchase{Show: "gala", Ticket: second}))
+		wantError(t, errorOf(buyAtBox.CallOnce(ctx, g, "order", purchase{Show: "gala", Ticket: second, Last: true})), processingunit.Refusal("id-reused"))
+		must(buyAtBox.Call(ctx, g, purchase{Show: "gala", Ticket: second})) // the repeat has not spent it
+
+		setRoom(t, g, room.Change{StaySeconds: new(2.0)})
+		late := ticket()
+		time.Sleep(3500 * time.Millisecond)
+		wantError(t, errorOf(buyAtBox.Call(ctx, g, purchase{Show: "gala", Ticket: late})), processingunit.ErrTicketInvalid)
 	})
 }
 

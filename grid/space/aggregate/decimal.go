@@ -179,7 +179,7 @@ func (p *Partial) sumDecimal(c *Column, x *cell, v, key []byte) error {
 	}
 	return &space.Error{
 		Code: code, Detail: fmt.Sprintf("aggregate: %s: field %s of the entry %.100q: %v", c.Title(), c.Path, key, err),
-		Hint: fmt.Sprintf("repair the entry, or leave it out by a condition such as %s + 0 is not null", c.Path),
+		Hint: fmt.Sprintf("repair the entry, or leave it out by a condition such as %s * 0 = 0", c.Path),
 	}
 }
 

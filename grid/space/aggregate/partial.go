@@ -180,7 +180,9 @@ func (p *Partial) sum(c *Column, x *cell, v, key []byte) error {
 	number := numeral(v)
 	if number.form == noNumber {
 		hint := "repair the entry, or add a condition on the field to the filter"
-		if msgp.KindOf(v) == msgp.String {
+		if p.spec.castAt(c.Path).IsNumber() {
+			hint = fmt.Sprintf("the grid has no sum of NaN: leave it out by the condition %s <> 'NaN'", c.Path)
+		} else if msgp.KindOf(v) == msgp.String {
 			hint += "; if the field holds numbers as text, declare it as a decimal"
 		}
 		return &space.Error{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"runtime/debug"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -100,7 +101,7 @@ func (v *visit) login() bool {
 	if v.room.config.Login == nil {
 		return true
 	}
-	user, err := v.room.config.Login(v.r)
+	user, err := callLogin(v.room.config.Login, v.r)
 	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused && refusal.Code != "" {
 		v.refuse(http.StatusUnauthorized, refusal.Code, err.Error(), 0)
 	} else if refused {
@@ -113,6 +114,15 @@ func (v *visit) login() bool {
 	}
 	v.user = v.store.secret.userID(user)
 	return err == nil
+}
+
+func callLogin(login func(*http.Request) (string, error), r *http.Request) (user string, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
+		}
+	}()
+	return login(r)
 }
 
 // presented returns the valid ticket of the request, if it has one. Otherwise it notes what is wrong with the one that it has.
@@ -144,7 +154,7 @@ func (v *visit) presented(s *snapshot) (ticket, bool) {
 func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
 	phase, r := s.settings.phase(&s.progress, v.store.g.Wall()), v.room
 	if phase == Closed {
-		v.answer(&Place{State: string(Closed), Message: s.settings.Message, Replaced: v.replaced}, "", maxRetry)
+		v.answer(&Place{State: string(Closed), Message: s.settings.closure().Message, Replaced: v.replaced}, "", maxRetry)
 		return nil, false
 	}
 	// Clients without cookies draw with every request, which harms nobody while there is no queue.
@@ -164,6 +174,8 @@ func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
 			err = next.err
 		case <-v.r.Context().Done():
 			return nil, false
+		case <-time.After(roundTimeout): // the round before may have taken as long
+			err = grid.ErrUnavailable
 		case <-r.ended:
 			err = grid.ErrClosed
 		}

@@ -88,7 +88,7 @@ func (e entries) status(ctx context.Context, g *grid.Grid, set *settings) (Statu
 	}
 	p, limits := stored.progress(), set.limits()
 	status := Status{
-		Unit: set.Unit, Room: set.Room, State: set.phase(&p, g.Wall()), Paused: set.Paused, Message: set.Message,
+		Unit: set.Unit, Room: set.Room, State: set.phase(&p, g.Wall()), Paused: set.Paused, Message: set.closure().Message,
 		Waiting: p.waiting(), Admitted: p.admitted(), Rate: int64(p.usedRate(&limits)*60 + 0.5), LimitedBy: p.LimitedBy,
 		Opens: limits.Opens, PerMinute: limits.PerMinute, Active: limits.Active, StaySeconds: limits.Stay.Seconds(), Overridden: set.Set != overrides{},
 	}
@@ -128,8 +128,10 @@ func (c *Change) apply(s *settings) error {
 		s.Set.Stay = new(time.Duration(min(*c.StaySeconds, 2*MaxStay.Seconds()) * float64(time.Second)))
 	}
 	s.Paused = *cmp.Or(c.Paused, &s.Paused)
-	if c.Closed != nil {
-		s.Closed, s.Message = *c.Closed, c.Message
+	if c.Closed != nil && *c.Closed {
+		s.ByOperator = closure{true, c.Message}
+	} else if c.Closed != nil {
+		s.ByOperator, s.ByProgram = closure{}, closure{}
 	}
 	if c.Message != "" && (c.Closed == nil || !*c.Closed) {
 		return invalid("only closing a room takes a message")

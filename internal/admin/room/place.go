@@ -58,7 +58,7 @@ func (s *snapshot) place(position int64, wall time.Time, jitter float64) (_ Plac
 	retry = time.Duration(float64(p.Hold+p.Rate.soonest(place.Position-1)) * (1 - jitter/4))
 	switch {
 	case phase == Closed:
-		place.Message = s.settings.Message
+		place.Message = s.settings.closure().Message
 		retry = max(retry, maxRetry/6) // most rooms stay closed
 	case phase == BeforeStart || p.Early:
 		place = Place{State: string(BeforeStart), Wait: max(limits.Opens.Sub(wall), time.Second)}

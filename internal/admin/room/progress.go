@@ -65,8 +65,10 @@ type front struct {
 	LimitedBy string `grid:"limited_by"`
 }
 
-// checkpoint says that the positions below Admitted were admitted when the room had some age.
+// checkpoint says that the positions below Admitted were admitted when the room had some age. It is moved on for
+// a while after its creation, at the age Since.
 type checkpoint struct {
+	Since    time.Duration `grid:"since"`
 	Age      time.Duration `grid:"age"`
 	Admitted int64         `grid:"admitted"`
 }
@@ -195,10 +197,10 @@ func (p *progress) expire(stay time.Duration) {
 	}
 	switch last := len(points) - 1; {
 	case p.admitted() == p.Expired || last >= 0 && points[last].Admitted == p.admitted():
-	case last >= 0 && (p.Age <= points[last].Age || len(points) >= 2*checkpointsPerStay):
-		points[last] = checkpoint{max(p.Age, points[last].Age), p.admitted()}
+	case last >= 0 && (p.Age-points[last].Since <= stay/checkpointsPerStay || len(points) >= 2*checkpointsPerStay):
+		points[last].Age, points[last].Admitted = p.Age, p.admitted()
 	default:
-		points = append(points, checkpoint{p.Age + stay/checkpointsPerStay, p.admitted()})
+		points = append(points, checkpoint{p.Age, p.Age, p.admitted()})
 	}
 	p.Checkpoints = points
 	p.Shuffles = slices.DeleteFunc(slices.Clone(p.Shuffles), func(s shuffle) bool { return s.To <= p.Expired })

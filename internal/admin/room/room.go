@@ -1,6 +1,7 @@
 package room
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +12,13 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // The refusals of Spend.
 var (
 	ErrSpent   error = &grid.HandlerError{Code: "ticket-spent", Message: "this ticket has been used: queue again for another purchase"}
-	ErrInvalid error = &grid.HandlerError{Code: "ticket-invalid", Message: "the request has no ticket that the waiting room has admitted"}
+	ErrInvalid error = &grid.HandlerError{Code: "ticket-invalid", Message: "the request has no ticket that the waiting room admits, or its time is over"}
 )
 
 var errNotDeployed = fmt.Errorf("%w: the unit of the waiting room is not deployed", grid.ErrInvalid)
@@ -121,7 +123,11 @@ func (r *Room) Spend(tx *grid.Tx, text string) error {
 		return errNotDeployed
 	}
 	t, signed := st.secret.verify(text)
-	if p := &r.snapshot.Load().progress; !signed || !t.admitted || t.room == p.ID && t.number < p.Expired {
+	if !signed || !t.admitted {
+		return ErrInvalid
+	}
+	// Reading the progress through tx would make every sale conflict with the arrivals.
+	if p := &r.current(context.Background()).progress; t.room != p.ID || t.number < p.Expired {
 		return ErrInvalid
 	}
 	spent := ticketEntry{Key: fmt.Sprintf("%x/%d", t.room, t.number), Room: t.room, Position: t.number}
@@ -132,6 +138,23 @@ func (r *Room) Spend(tx *grid.Tx, text string) error {
 		return err
 	}
 	return st.tickets.In(tx).WriteWith(spent, grid.WithLease(spentLease))
+}
+
+// WithoutTickets returns an encoded request in which the room's tickets are blanked, at any depth. A client that repeats
+// a request may have lost its ticket with the first response, and the repeat must still count as the same request.
+func (r *Room) WithoutTickets(request []byte) []byte {
+	st, header := r.store.Load(), msgp.AppendStringHeader(nil, ticketChars)
+	for at := 0; st != nil; {
+		i := bytes.Index(request[at:], header)
+		if at += i + len(header); i < 0 || at+ticketChars > len(request) {
+			break
+		}
+		if _, signed := st.secret.verify(string(request[at : at+ticketChars])); signed {
+			request = bytes.Clone(request)
+			clear(request[at : at+ticketChars])
+		}
+	}
+	return request
 }
 
 // SetClosed closes or opens the room as a part of tx. It writes nothing if the room is so already.
@@ -147,9 +170,9 @@ func (r *Room) SetClosed(tx *grid.Tx, closed bool, message string) error {
 	if errors.Is(err, grid.ErrNotFound) { // the operator has just removed it
 		s, err = settings{Key: st.key, Unit: r.config.Unit, Room: r.config.Name, Declared: r.config.Limits}, nil
 	}
-	if err != nil || s.Closed == closed && s.Message == message {
+	if err != nil || s.ByProgram == (closure{closed, message}) {
 		return err
 	}
-	s.Closed, s.Message = closed, message
+	s.ByProgram = closure{closed, message}
 	return st.settings.In(tx).Write(s)
 }

@@ -63,9 +63,18 @@ type settings struct {
 	Declared Limits    `grid:"declared"` // by the process that was deployed last
 	Set      overrides `grid:"set"`
 	Paused   bool      `grid:"paused"`
-	Closed   bool      `grid:"closed"`
-	Message  string    `grid:"message"`
+	// The application's Open ends only its own closure, so that a seat which returns cannot undo the operator's.
+	ByProgram  closure `grid:"by_program"`
+	ByOperator closure `grid:"by_operator"`
 }
+
+// closure says whether a room is closed, and what its visitors are told.
+type closure struct {
+	Closed  bool   `grid:"closed"`
+	Message string `grid:"message"`
+}
+
+func (s *settings) closure() closure { return cmp.Or(s.ByOperator, s.ByProgram) }
 
 func (s *settings) limits() Limits {
 	return Limits{
@@ -84,7 +93,7 @@ func (s *settings) early(p *progress, wall time.Time) bool {
 
 func (s *settings) phase(p *progress, wall time.Time) Phase {
 	switch {
-	case s.Closed:
+	case s.closure().Closed:
 		return Closed
 	case s.early(p, wall):
 		return BeforeStart

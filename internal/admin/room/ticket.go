@@ -13,6 +13,7 @@ const (
 	kindAdmitted = 2
 	payloadBytes = 1 + 3*8
 	macBytes     = 17 // fills the last group of base64, so that a ticket has one spelling
+	ticketChars  = (payloadBytes + macBytes) / 3 * 4
 	secretBytes  = 32
 )
 
@@ -55,7 +56,7 @@ func (s secret) sign(t *ticket) string {
 
 // verify reports whether text is a ticket that s has signed.
 func (s secret) verify(text string) (ticket, bool) {
-	if len(text) != base64.RawURLEncoding.EncodedLen(payloadBytes+macBytes) {
+	if len(text) != ticketChars {
 		return ticket{}, false
 	}
 	b, err := base64.RawURLEncoding.DecodeString(text)

@@ -22,6 +22,8 @@ type Bounds struct {
 	Across bool
 	// Workers is nil unless workers may run the handler, which then has a Timeout.
 	Workers *dispatch.Methods
+	// Identity, if not nil, returns the part of a request that its repeats must share. It does not modify the request.
+	Identity func(request []byte) []byte
 }
 
 // Bounded is a handler that has bounds.

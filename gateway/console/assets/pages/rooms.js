@@ -8,6 +8,8 @@ import { Dialog, Failure, State, Table, submitted, tell, useAction } from '../pa
 
 const LIMITED_BY = { load: 'by the load', 'per-minute': 'by its limit', active: 'by active visitors' };
 
+const NO_START = '0001-01-01T00:00:00Z';
+
 const limit = (n) => (n ? count(n) : '–');
 
 /** A time as the value of a datetime-local input. */
@@ -19,7 +21,7 @@ function Limits({ room, set, onClose }) {
   // Only what has been edited is sent, so that the other limits stay the program's.
   function save({ opens, ...numbers }) {
     const body = Object.fromEntries(Object.entries(numbers).map(([name, text]) => [name, Number(text)]).filter(([name, n]) => n !== room[name]));
-    if (Date.parse(opens) !== Date.parse(local(room.opens)) && (opens || room.opens)) body.opens = new Date(opens || Date.now());
+    if (Date.parse(opens) !== Date.parse(local(room.opens)) && (opens || room.opens)) body.opens = opens ? new Date(opens) : NO_START;
     send(body);
   }
   return html`
@@ -38,9 +40,23 @@ function Limits({ room, set, onClose }) {
     <//>`;
 }
 
+function Close({ room, set, onClose }) {
+  const { run, error } = useAction();
+  return html`
+    <${Dialog} title="Close ${room.room}" onClose=${onClose}>
+      <form class="stack" onSubmit=${submitted(({ message }) => run(() => set(room, { closed: true, message }, 'is closed').then(onClose)))}>
+        <p>Nobody will be admitted until you open the room again. Those who wait keep their places.</p>
+        <label><span>What visitors are told</span><input name="message" autocomplete="off" /></label>
+        <${Failure} error=${error} />
+        <button class="danger">Close the room</button>
+      </form>
+    <//>`;
+}
+
 export function Rooms({ unit }) {
   const { data, error, reload } = useLoad('rooms', () => read('rooms'), POLL);
   const [editing, setEditing] = useState();
+  const [closing, setClosing] = useState();
   const action = useAction();
   async function set({ room }, body, done) {
     await change('PATCH', path`rooms/${unit}/${room}`, { body: JSON.stringify(body) });
@@ -64,7 +80,8 @@ export function Rooms({ unit }) {
       ['Actions', (r) => html`
         <button onClick=${() => setEditing(r)}>Limits…</button>
         ${r.paused ? button(r, 'Resume', { paused: false }, 'is no longer paused') : button(r, 'Pause', { paused: true }, 'is paused')}
-        ${r.state === 'closed' ? button(r, 'Open', { closed: false }, 'is open') : button(r, 'Close', { closed: true }, 'is closed')}`, 'actions'],
+        ${r.state === 'closed' ? button(r, 'Open', { closed: false }, 'is no longer closed') : html`<button onClick=${() => setClosing(r)}>Close…</button>`}`, 'actions'],
     ]} />
-    ${editing && html`<${Limits} room=${editing} set=${set} onClose=${() => setEditing()} />`}`;
+    ${editing && html`<${Limits} room=${editing} set=${set} onClose=${() => setEditing()} />`}
+    ${closing && html`<${Close} room=${closing} set=${set} onClose=${() => setClosing()} />`}`;
 }

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -55,6 +56,7 @@ func check(t *testing.T, err error) {
 func TestCrowd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // each collection scans the stacks of all visitors
 	s := startSite(t)
 	shows, err := grid.OpenSpace[show](ctx, s.g, "shows")
 	check(t, err)
@@ -75,7 +77,7 @@ func TestCrowd(t *testing.T) {
 		case len(crowd) / 3:
 			visiting.Go(func() {
 				s.workers[0].Kill()
-				s.balancer.down[0].Store(true)
+				s.balancer.workers[0].down.Store(true)
 			})
 		case len(crowd) * 2 / 3:
 			visiting.Go(s.lab.Busiest(led).Kill)

@@ -6,85 +6,12 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"strconv"
-	"strings"
-	"sync/atomic"
 	"time"
 
-	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
-
-const (
-	// connections is how many a load balancer keeps to each worker for those who wait.
-	connections = 1024
-	// retryPause follows a request that got no answer.
-	retryPause = 100 * time.Millisecond
-)
-
-// balancer spreads requests over the workers, and leaves out one that does not answer.
-type balancer struct {
-	addrs           []string
-	down            []atomic.Bool
-	waiting, buying http.Transport
-	requests        atomic.Int64
-}
-
-func newBalancer(addrs []string) *balancer {
-	b := &balancer{addrs: addrs, down: make([]atomic.Bool, len(addrs))}
-	for _, t := range []*http.Transport{&b.waiting, &b.buying} {
-		t.MaxConnsPerHost, t.MaxIdleConnsPerHost, t.DisableCompression = connections, connections, true
-	}
-	return b
-}
-
-// answer is a response with its times. Its status is 0 if none came.
-type answer struct {
-	Refusal  string `json:"refusal"`
-	Replaced string `json:"replaced"`
-	Seat     int    `json:"seat"`
-
-	status, worker int
-	ticket         string
-	retry          time.Duration
-	sent, received time.Time
-}
-
-// ask sends GET /, or an order if there is a body.
-func (b *balancer) ask(ctx context.Context, v *visitor, body string) (a answer) {
-	a.worker = int(b.requests.Add(1)) % len(b.addrs)
-	if b.down[a.worker].Load() {
-		a.worker = (a.worker + 1 + v.id%(len(b.addrs)-1)) % len(b.addrs)
-	}
-	r, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+b.addrs[a.worker]+"/", http.NoBody)
-	transport := &b.waiting
-	if body != "" {
-		r, _ = http.NewRequestWithContext(ctx, http.MethodPost, "http://"+b.addrs[a.worker]+"/buy", strings.NewReader(body))
-		r.Header.Set("Idempotency-Key", fmt.Sprintf("%020d", v.id))
-		transport = &b.buying
-	}
-	r.Header.Set("X-Forwarded-For", fmt.Sprintf("2001:db8:%x:%x::1", v.id>>16, v.id&0xffff))
-	r.Header.Set(room.Header, v.ticket)
-	a.sent, a.retry = time.Now(), retryPause
-	response, err := transport.RoundTrip(r)
-	if err != nil {
-		return a
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	if err != nil || len(text) > 0 && json.Unmarshal(text, &a) != nil {
-		return a
-	}
-	a.received, a.status, a.ticket = time.Now(), response.StatusCode, response.Header.Get(room.Header)
-	if seconds, err := strconv.Atoi(response.Header.Get("Retry-After")); err == nil {
-		a.retry = time.Duration(seconds) * time.Second
-	}
-	return a
-}
 
 // visitor is one who waits as told, and buys at once when admitted. Only its own goroutine writes it.
 type visitor struct {
