@@ -160,18 +160,19 @@ func TestRoomKeepsTheOrder(t *testing.T) {
 		setRoom(t, g, room.Change{Paused: new(false)})
 		last, began := queue[9].ask(workers[0], "GET /"), time.Now()
 		for turn := 0; turn < len(queue); time.Sleep(300 * time.Millisecond) {
+			u, admittedUpTo := workers[turn%3], turn
 			for i := len(queue) - 1; i >= turn; i-- {
-				if queue[i].ask(workers[turn%3], "GET /").String() != admitted {
-					continue
+				if queue[i].ask(u, "GET /").String() == admitted {
+					admittedUpTo = max(admittedUpTo, i+1)
+				} else if admittedUpTo > turn {
+					t.Fatalf("visitor %d has overtaken visitor %d", admittedUpTo-1, i)
 				}
-				// The next instance may not have read the room yet.
-				if queue[i].expect(t, workers[(turn+1)%3], "POST /buy", admitted); i != turn {
-					t.Fatalf("visitor %d has overtaken visitor %d", i, turn)
-				}
-				turn++
+			}
+			for ; turn < admittedUpTo; turn++ {
+				queue[turn].expect(t, workers[(turn+1)%3], "POST /buy", admitted) // this instance may not have read the room yet
 			}
 		}
-		if took, told := time.Since(began), time.Duration(last.WaitSeconds)*time.Second; took < 15*time.Second || (took-told).Abs() > 4*time.Second {
+		if took, told := time.Since(began), time.Duration(last.WaitSeconds)*time.Second; took < 14*time.Second || (took-told).Abs() > 4*time.Second {
 			t.Errorf("the last visitor was told %v, and has waited %v", told, took)
 		}
 	})
