@@ -57,7 +57,7 @@ var comparedColumns = []comparedColumn{
 		typ: `text COLLATE "C"`, rows: "'a'; 'B'; 'é'; 'É'; 'ſ'; ''", spellings: "'a'; 'a '; 'A'", indexed: true,
 		conditions: "@ ilike 'b'; @ ilike 'é'; @ ilike 'S%'; @ like '_'; @ like 'a'",
 	},
-	{typ: "text COLLATE english", rows: "'a'; 'B'; 'é'", spellings: "'a'", conditions: "@ like 'a%'; @ ilike 'É'", byBytes: true},
+	{typ: "text COLLATE english", rows: "'a'; 'B'; 'é'", spellings: "'a'", conditions: "@ like 'a%'; @ ilike 'É' ~ @ COLLATE english ilike 'É'", byBytes: true},
 	{typ: "word", rows: "'a'; 'B'", spellings: "'a'", byBytes: true},
 	{typ: "text COLLATE caseless", rows: "'a'; 'A'", spellings: "'a'", refuses: refusesAll, refused: "@ like 'a%'", named: "text with a nondeterministic"},
 	{
