@@ -107,7 +107,7 @@ func TestRateFollowsTheLoad(t *testing.T) {
 		var bought int64
 		var queue, longest, sold float64
 		told, due := int64(1000), time.Duration(0)
-		for now := time.Duration(0); now < end; now += tick {
+		for elapsed := time.Duration(0); elapsed < end; elapsed += tick {
 			s.run(tick)
 			serving = append(serving, s.Serving)
 			if at := len(serving) - 1 - int(c.think/tick); at >= 0 {
@@ -118,16 +118,16 @@ func TestRateFollowsTheLoad(t *testing.T) {
 			if queue -= done; queue/c.capacity > queueDelay.Seconds() {
 				s.Congested++
 			}
-			if longest = max(longest, queue/c.capacity); now > settled {
+			if longest = max(longest, queue/c.capacity); elapsed > settled {
 				sold += done
 			}
-			if told < s.Serving && now < due-minRetry {
-				t.Fatalf("%+v: position %d had its turn at %v, and was told to return at %v", c, told, now, due)
+			if told < s.Serving && elapsed < due-minRetry {
+				t.Fatalf("%+v: position %d had its turn at %v, and was told to return at %v", c, told, elapsed, due)
 			}
-			if now >= due {
+			if elapsed >= due {
 				told = max(told, s.Serving+1000)
 				_, retry := (&snapshot{progress: s.progress}).place(told, time.Time{}, 0)
-				due = now + retry
+				due = elapsed + retry
 			}
 		}
 		// A call has ten seconds.
