@@ -21,10 +21,10 @@ type indexedColumns struct {
 func (d *Definition) columnsIn(x Index) (columns indexedColumns) {
 	for i, path := range x.Fields {
 		column, sorts := d.Column(path), x.Ordered && i == len(x.Fields)-1
-		if sorts || column.IsFloat() { // other equal values have one stored form
+		if sorts || column.IsFloat() || column.IsPart { // other equal values have one stored form
 			columns.casts[i] = column.Cast()
 		}
-		columns.absentIsNull = sorts && column.Mark != ""
+		columns.absentIsNull = sorts && column.NullsLast()
 	}
 	return columns
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
@@ -19,16 +20,21 @@ func (f Field) isColumn() bool { return f.Column != "" }
 // HasColumns reports whether a field of the space is marked as a column: see Field.Column.
 func (d *Definition) HasColumns() bool { return slices.ContainsFunc(d.Fields, Field.isColumn) }
 
-// Column describes the field at a path. It returns the zero value unless that is marked as a column.
+// Column describes the field at a path. It returns the zero value unless that is marked as a column, or is a part of a jsonb column.
 //
 // Deprecated: It is internal to the grid.
-func (d *Definition) Column(path string) sqltype.Column {
+func (d *Definition) Column(path string) (column sqltype.Column) {
 	for i := range d.Fields {
-		if f := &d.Fields[i]; f.Column != "" && f.Path == path {
+		f := &d.Fields[i]
+		switch rest, within := strings.CutPrefix(path, f.Path); {
+		case !within || !f.isColumn():
+		case rest == "":
 			return sqltype.Column{Mark: f.mark(), SQL: f.sqlType(), Stored: f.Type.String()}
+		case rest[0] == '.' && f.sqlType().Kind() == sqltype.Document:
+			column.IsPart = true
 		}
 	}
-	return sqltype.Column{}
+	return column
 }
 
 // BindColumns is the first step of BindCondition. It needs the parsed predicate, whose encoding does not tell

@@ -46,11 +46,12 @@ func TestBindColumns(t *testing.T) {
 		{Path: "n", Type: predicate.Int, Column: "numeric"},
 		{Path: "rs", SQL: "number[]", Column: "real"},
 		{Path: "s", Type: predicate.String, Column: "ascii"},
+		{Path: "doc", SQL: "jsonb", Column: "plain"},
 	}}
 	for text, want := range map[string]string{
 		"r = '0.1'": "sql_real(r) = 0.10000000149011612", "f + 1 not in ('NaN', 2)": "sql_double(f) + 1 not in (2, 'NaN')", "n = 1": "n = 1",
 		"n / 2 > 1": "decimal(sql_numeric(n)) / decimal '2' > decimal '1'", "rs contains 1": "any(sql_numbers(rs), sql_real(_) = 1)",
-		"s ilike 'a%'": "sql_lower(s) ilike 'a%'",
+		"s ilike 'a%'": "sql_lower(s) ilike 'a%'", "doc.a + 1 > n": "sql_part(doc.a) + 1 > n", "decimal(doc.a) > 1": "decimal(sql_part(doc.a)) > decimal '1'",
 	} {
 		l := &priceList{T: t}
 		_, bound, err := def.BindFilter(nil, l.where(text))

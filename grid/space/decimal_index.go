@@ -7,7 +7,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
-	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
@@ -36,7 +35,7 @@ func (x *fieldIndex) bound(f *filter, position int) (predicate.Bound, bool) {
 	if x.decimals.has(position) {
 		return f.decimalBound(x.Fields[position])
 	}
-	if cast := x.columns.casts[position]; cast != sqltype.NoCast {
+	if cast := x.columns.casts[position]; cast != sqltype.NoCast && cast != sqltype.AsPart {
 		return f.castBound(x.Fields[position], cast)
 	}
 	return f.bound(x.Fields[position])
@@ -48,7 +47,7 @@ func (x *fieldIndex) convertedKey(seed maphash.Seed, value []byte) (indexKey, bo
 	var buffer decimal.KeyBuffer
 	h.SetSeed(seed)
 	for i, f := range x.Fields {
-		v, ok := msgp.FieldPath(value, f)
+		v, ok := x.columns.casts[i].Locate(value, f)
 		switch {
 		case !ok && x.columns.absentIsNull && i == len(x.Fields)-1:
 			v = encodedNull

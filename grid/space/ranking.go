@@ -52,7 +52,7 @@ func (s *Sort) key(buffer, value []byte) []byte {
 	if s.Decimal {
 		return decimal.Key(buffer, value)
 	}
-	if s.Cast != 0 {
+	if s.Cast != 0 && s.Enum == "" {
 		return s.cast().Key(buffer, value)
 	}
 	return sqltype.Type(s.Enum).AppendSortKey(buffer, value)
@@ -60,7 +60,7 @@ func (s *Sort) key(buffer, value []byte) []byte {
 
 // valueIn returns the value of the sort field, and false if the entry is left out.
 func (s *Sort) valueIn(fields []byte) ([]byte, bool) {
-	v, ok := msgp.FieldPath(fields, s.By)
+	v, ok := s.cast().Locate(fields, s.By)
 	if !ok && s.NullsLast {
 		return encodedNull, true
 	}

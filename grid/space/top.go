@@ -128,7 +128,7 @@ func (t *topSearch) candidate(r arena.Record) (e Entry, value []byte, ok bool) {
 	if t.p.gone(t.sp, r) || Kind(r.Kind()) != KindFields || !t.f.matches(KindFields, r.Value()) {
 		return Entry{}, nil, false
 	}
-	value, ok = msgp.FieldPath(r.Value(), t.q.By)
+	value, ok = t.cast.Locate(r.Value(), t.q.By)
 	if ok && t.decimal {
 		value = decimal.Key(nil, value)
 	}

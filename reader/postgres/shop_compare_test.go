@@ -57,7 +57,9 @@ var comparedColumns = []comparedColumn{
 		typ: `text COLLATE "C"`, rows: "'a'; 'B'; 'é'; 'É'; 'ſ'; ''", spellings: "'a'; 'a '; 'A'", indexed: true,
 		conditions: "@ ilike 'b'; @ ilike 'é'; @ ilike 'S%'; @ like '_'; @ like 'a'",
 	},
-	{typ: "text COLLATE english", rows: "'a'; 'B'; 'é'", spellings: "'a'", conditions: "@ like 'a%'; @ ilike 'É' ~ @ COLLATE english ilike 'É'", byBytes: true},
+	{typ: "text COLLATE english", rows: casedRows, spellings: "'a'", conditions: ilikeUnder("english"), refused: "@ ilike 'ａ'", named: "text", byBytes: true},
+	{typ: "text COLLATE simple", rows: casedRows, spellings: "'a'", conditions: ilikeUnder("simple"), refused: "@ ilike 'ა%'", named: "text", byBytes: true},
+	{typ: "text COLLATE turkish", rows: casedRows, spellings: "'a'", conditions: "@ like 'I'", refused: "@ ilike 'i'", named: "text", byBytes: true},
 	{typ: "word", rows: "'a'; 'B'", spellings: "'a'", byBytes: true},
 	{typ: "text COLLATE caseless", rows: "'a'; 'A'", spellings: "'a'", refuses: refusesAll, refused: "@ like 'a%'", named: "text with a nondeterministic"},
 	{
@@ -116,7 +118,7 @@ var comparedColumns = []comparedColumn{
 	{typ: "numeric[]", rows: "'{1.50}'; '{2}'", spellings: "[1.5]", refuses: refusesAll},
 	{typ: "interval", rows: "'1 day'; '24 hours'; '2 hours'", spellings: "'P1D'", refuses: refusesAll},
 	{typ: "time with time zone", rows: "'09:00+01'; '08:30+00'", spellings: "'9:00+01'", refuses: refusesAll},
-	{typ: "citext", rows: "'Ann'; 'ann'; 'Bob'", spellings: "'ann'", refuses: refusesAll, conditions: "@ ilike 'a%'", refused: "@ like 'a%'; @ like '%N'"},
+	{typ: "citext", rows: "'Ann'; 'ann'; 'É'", spellings: "'ann'", refuses: refusesAll, conditions: "@ ilike 'a%'; @ ilike 'é'", refused: "@ like 'a%'; @ like '%N'"},
 	{typ: "inet", rows: "'10.0.0.1'; '9.0.0.1'", spellings: "'10.0.0.1/32'", refuses: refusesAll},
 	{typ: "macaddr", rows: "'08:00:2b:01:02:03'", spellings: "'08002B010203'", refuses: refusesAll},
 	{typ: "bit varying", rows: "'101'; '11'", spellings: "'x5'", refuses: refusesAll},
@@ -127,11 +129,23 @@ var comparedColumns = []comparedColumn{
 	{typ: "point", rows: "'(1,2)'", spellings: "'(1,2)'", refuses: refusesAll},
 }
 
+// casedRows has the letters whose lower case depends on the collation, or is not that of their capital.
+const casedRows = "'a'; 'É'; 'I'; 'İ'; 'ı'; 'ſ'; '\u212a'; 'ΟΔΟΣ'; 'οδοσ'; 'οδος'; 'Σ'; 'ΑΣ.Α'; 'Ａ'"
+
+func ilikeUnder(collation string) string {
+	conditions := []string{"@ like 'a%'"}
+	for pattern := range strings.FieldsSeq("é i I İ ı i% _ s k ΟΔΟΣ οδοσ %ς %σ% %Σ 中%") {
+		conditions = append(conditions, fmt.Sprintf("@ ilike '%s' ~ @ COLLATE %s ilike '%[1]s'", pattern, collation))
+	}
+	return strings.Join(conditions, "; ")
+}
+
 // someElement begins the SQL for an any, which passes over elements that are null.
 const someElement = "CASE WHEN @ IS NOT NULL THEN EXISTS (SELECT FROM unnest(@) e WHERE "
 
 const comparedTypes = `CREATE EXTENSION citext; CREATE TYPE size AS ENUM ('low', 'a|b\', 'medium', 'high'); CREATE DOMAIN birthday AS date;
 	CREATE COLLATION english (provider = icu, locale = 'en'); CREATE DOMAIN word AS text COLLATE english;
+	CREATE COLLATION turkish (provider = icu, locale = 'tr'); CREATE COLLATION simple (provider = libc, locale = 'C.UTF-8');
 	CREATE COLLATION caseless (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 	DO $$ BEGIN EXECUTE 'CREATE TYPE country AS ENUM (' || (SELECT string_agg(quote_literal('c ' || n), ',') FROM generate_series(1, 900) n) || ')'; END $$;`
 
@@ -189,6 +203,7 @@ type typeOracle struct {
 	comparedColumn
 	conn        *pgx.Conn
 	space, name string
+	sqlName     string   // of the column, if that is not name
 	ranks       []string // each is a key and its rank
 }
 
@@ -203,14 +218,14 @@ func (o *typeOracle) collation() {
 	}
 }
 
-// column puts the column's name in place of each @ that is not in the operator @>.
-func (o *typeOracle) column(text string) string {
-	return strings.NewReplacer("@>", "@>", "@", o.name).Replace(text)
+// withColumn puts a column's name in place of each @ that is not in the operator @>.
+func withColumn(text, name string) string {
+	return strings.NewReplacer("@>", "@>", "@", name).Replace(text)
 }
 
 func (o *typeOracle) query(query string) []string {
 	o.Helper()
-	rows, _ := o.conn.Query(o.Context(), o.column(query), pgx.QueryExecModeSimpleProtocol)
+	rows, _ := o.conn.Query(o.Context(), withColumn(query, cmp.Or(o.sqlName, o.name)), pgx.QueryExecModeSimpleProtocol)
 	answer, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err != nil {
 		o.Fatalf("%s: %s: %v", o.typ, query, err)
@@ -294,7 +309,7 @@ func (o *typeOracle) filters() {
 func (o *typeOracle) filter(what, condition, sql string) {
 	o.Helper()
 	for _, not := range []string{"", "not "} {
-		got, err := o.keys(grid.Where(o.column(not+"("+condition+")")), grid.QueryOptions{OrderBy: "id"})
+		got, err := o.keys(grid.Where(withColumn(not+"("+condition+")", o.name)), grid.QueryOptions{OrderBy: "id"})
 		o.judge(what, got, err, fmt.Sprintf("SELECT id::text FROM typed WHERE %s(%s) ORDER BY typed.id", not, sql))
 	}
 }
@@ -349,6 +364,32 @@ func (o *typeOracle) extreme(what string, column grid.Column, direction string) 
 		got = []string{fmt.Sprint(slices.Index(each, got[0]) + 1)}
 	}
 	o.judge(what, got, err, "SELECT r::text"+ranked+"WHERE @ IS NOT NULL ORDER BY @ "+direction+" LIMIT 1")
+}
+
+// A document without an exact value is held as text. Filters, orders and aggregates still find its parts, with an index too.
+func TestPartsOfDocumentsCompareAsInSQL(t *testing.T) {
+	deep := strings.Repeat("[", 20) + strings.Repeat("]", 20)
+	s := newShop(t, `CREATE TABLE typed (id int PRIMARY KEY, doc jsonb); INSERT INTO typed VALUES
+		(1, '{"n": 2, "tags": ["a"]}'), (2, '{"n": 1, "share": 0.33333333333333333333, "tags": ["b"]}'), (3, '{"deep": `+deep+`, "n": 3}'),
+		(4, '{"n": 1000000000000000000000000000000, "s": "a \" 99999999999999999999"}'), (5, 'null'), (6, NULL), (7, '{"n": 2, "o": {"$json": "1"}}'),
+		(8, '[1000000000000000000000000000000, 7]')`)
+	s.read("{table: typed}")
+	conn, err := pgx.Connect(s.Context(), s.dsn)
+	s.must(err)
+	defer conn.Close(s.Context())
+	o := typeOracle{shop: s, conn: conn, space: "typed", name: "doc"}
+	o.conditions = "@.n = 1 ~ @->'n' = '1'; @.n > 2 ~ @->'n' > '2'; @.n + 1 in (2, 4) ~ @->'n' IN ('1', '3'); @.n is null ~ @->'n' IS NULL; " +
+		`@.share < 0.5 ~ @->'share' < '0.5'; @.tags contains 'b' ~ @->'tags' @> '["b"]'; @.o = 1 ~ @->'o' = '1'; ` +
+		`@.s like '%" 99999999999999999999' ~ @->>'s' LIKE '%" 99999999999999999999'; ` +
+		"@ contains 7 ~ CASE jsonb_typeof(@) WHEN 'array' THEN @ @> '7' END"
+	o.filters()
+	_, err = s.g.AlterSpace(s.Context(), "typed", grid.Alteration{AddIndexes: []space.Index{{Fields: []string{"doc.n"}, Ordered: true}}})
+	s.must(err)
+	o.filters()
+	o.query("CREATE TEMPORARY TABLE typed AS SELECT id, @->'n' AS n FROM typed") // it hides the real one
+	o.name, o.sqlName = "doc.n", "n"
+	o.orders()
+	o.aggregates()
 }
 
 type parcel struct {

@@ -90,7 +90,7 @@ func (q *Query) bindColumn(c sqltype.Column) error {
 			Hint: c.Hint(q.Sort.By),
 		}
 	}
-	q.Sort.NullsLast, q.Sort.Cast = c.Mark != "", uint8(c.Cast())
+	q.Sort.NullsLast, q.Sort.Cast = c.NullsLast(), uint8(c.Cast())
 	return nil
 }
 

@@ -154,7 +154,7 @@ func (p *Partial) decodeBest(d *decoder, c *Column, x *cell) error {
 			return damaged()
 		}
 		var ok bool
-		if e.by, ok = valueAt(e.Fields, c.Path); !ok || i > 0 && p.compareRanked(c, x.best[i-1], e) >= 0 {
+		if e.by, ok = p.spec.valueAt(e.Fields, c.Path); !ok || i > 0 && p.compareRanked(c, x.best[i-1], e) >= 0 {
 			return damaged()
 		}
 		if err := p.rank(c, x, e, true); err != nil {

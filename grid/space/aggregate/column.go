@@ -9,7 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-// markedPath is a path of a specification that leads to a field which is marked as a column of a table.
+// markedPath is a path of a specification that leads to a field which is marked as a column of a table, or to a part of one.
 type markedPath struct {
 	path string
 	sqltype.Column
@@ -24,15 +24,20 @@ type castPath struct {
 // bindMarks is Bind for marked fields.
 func (s *Spec) bindMarks(def *space.Definition) {
 	s.marked, s.casts = nil, nil
-	for _, f := range def.Fields {
-		reads := func(c Column) bool { return c.Path == f.Path && c.Func != FuncCount }
-		if f.Column == "" || !slices.Contains(s.GroupBy, f.Path) && !slices.ContainsFunc(s.Columns, reads) {
-			continue
+	paths := slices.Clone(s.GroupBy)
+	for _, c := range s.Columns {
+		if c.Func != FuncCount || def.Column(c.Path).IsPart {
+			paths = append(paths, c.Path)
 		}
-		column := def.Column(f.Path)
-		s.marked = append(s.marked, markedPath{f.Path, column})
+	}
+	slices.Sort(paths)
+	for _, path := range slices.Compact(paths) {
+		column := def.Column(path)
+		if column != (sqltype.Column{}) {
+			s.marked = append(s.marked, markedPath{path, column})
+		}
 		if column.Cast() != sqltype.NoCast {
-			s.casts = append(s.casts, castPath{f.Path, column.Cast()})
+			s.casts = append(s.casts, castPath{path, column.Cast()})
 		}
 	}
 }
@@ -70,7 +75,7 @@ func (s *Spec) shownMarked(name string) sqltype.Column {
 // placingNulls turns the order of two values of a path around if one is null and the path is marked. Null is the least of
 // the stored values, and the greatest in SQL.
 func (s *Spec) placingNulls(path string, a, b []byte, order int) int {
-	if (msgp.KindOf(a) == msgp.Nil || msgp.KindOf(b) == msgp.Nil) && s.markedAt(path).Mark != "" {
+	if (msgp.KindOf(a) == msgp.Nil || msgp.KindOf(b) == msgp.Nil) && s.markedAt(path).NullsLast() {
 		return -order
 	}
 	return order

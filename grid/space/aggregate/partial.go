@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // Partial is the answer for some of the entries. Feed it with Add, combine it
@@ -79,7 +80,7 @@ func New(s *Spec) (*Partial, error) {
 func (p *Partial) Add(key, fields []byte) error {
 	p.key = p.key[:0]
 	for _, path := range p.spec.GroupBy {
-		v, ok := valueAt(fields, path)
+		v, ok := p.spec.valueAt(fields, path)
 		if !ok {
 			p.key = msgp.AppendNil(p.key)
 			continue
@@ -96,7 +97,7 @@ func (p *Partial) Add(key, fields []byte) error {
 			g.cells[i].n++
 			continue
 		}
-		v, ok := valueAt(fields, c.Path)
+		v, ok := p.spec.valueAt(fields, c.Path)
 		if !ok {
 			continue
 		}
@@ -109,14 +110,19 @@ func (p *Partial) Add(key, fields []byte) error {
 
 // valueAt returns the value at a path, false if it is null. Names in quotes are
 // rare, so their path is split anew for each entry.
-func valueAt(fields []byte, path string) (v []byte, ok bool) {
+func (s *Spec) valueAt(fields []byte, path string) (v []byte, ok bool) {
+	cast := s.castAt(path)
 	if strings.IndexByte(path, '"') < 0 {
-		v, ok = msgp.FieldPath(fields, path)
+		v, ok = cast.Locate(fields, path)
 		return v, ok && msgp.KindOf(v) != msgp.Nil
 	}
 	steps, err := predicate.SplitPath(path)
 	if err != nil {
 		return nil, false // Spec.Validate refuses it
+	}
+	if cast == sqltype.AsPart {
+		v, ok = sqltype.Part(fields, steps)
+		return v, ok && msgp.KindOf(v) != msgp.Nil
 	}
 	v = fields
 	for _, step := range steps {
@@ -296,7 +302,7 @@ func (p *Partial) rank(c *Column, x *cell, e Ranked, borrowed bool) error {
 	}
 	if borrowed {
 		e = Ranked{Key: bytes.Clone(e.Key), Fields: bytes.Clone(e.Fields)}
-		e.by, _ = valueAt(e.Fields, c.Path)
+		e.by, _ = p.spec.valueAt(e.Fields, c.Path)
 	}
 	held := e.bytes()
 	if len(x.best) == c.N {

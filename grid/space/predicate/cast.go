@@ -23,19 +23,41 @@ func (p *parser) castField(cast sqltype.Cast) (expr, *Error) {
 	if err == nil && (e.term.op != termField || e.term.decimal) {
 		err = placed(refuse("put the name of a field in the parentheses", "%s( takes a field", cast), e.at)
 	}
-	e.term.cast = cast
+	if err == nil {
+		e.term = e.term.withCast(cast)
+	}
 	return e, err
+}
+
+// withCast returns a field with the cast that its text or its encoding has.
+func (t term) withCast(cast sqltype.Cast) term {
+	t.cast, t.path = cast, &path{steps: t.path.steps, name: t.path.name}
+	if cast == sqltype.AsPart {
+		t.cast, t.path.part = sqltype.NoCast, true
+	}
+	return t
+}
+
+// writtenCast is the inverse of withCast.
+func (t *term) writtenCast() sqltype.Cast {
+	if t.op == termField && t.path.part {
+		return sqltype.AsPart
+	}
+	return t.cast
 }
 
 // castField reads what follows termCast.
 func (d *decoder) castField() (term, *Error) {
 	code, err := d.count(math.MaxUint8)
 	cast := sqltype.Cast(code)
-	if err != nil || !cast.Known() || d.decimal && cast != sqltype.AsNumeric {
+	if err != nil || !cast.Known() || d.decimal && cast != sqltype.AsNumeric && cast != sqltype.AsPart {
 		return term{}, refuse("", "no cast of a field")
 	}
 	p, err := d.path()
-	return term{op: termField, path: p, cast: cast, decimal: d.decimal}, err
+	if err != nil {
+		return term{}, err
+	}
+	return term{op: termField, path: p, decimal: d.decimal}.withCast(cast), nil
 }
 
 // holdsOfCasts decides a leaf that has a cast.
@@ -47,9 +69,9 @@ func (c *cond) holdsOfCasts(e *entry) bool {
 	case a == nil || b == nil:
 	case others.IsNumber() && c.op.ordering():
 		return isNumberKey(a) && isNumberKey(b) && c.op.accepts(msgp.Compare(a, b))
-	case others == sqltype.AsLower && c.op == opILike:
+	case others.IsLower() && c.op == opILike:
 		return likes(opLike, a, b)
-	case others == sqltype.AsLower && c.op == opNotILike:
+	case others.IsLower() && c.op == opNotILike:
 		return likes(opNotLike, a, b)
 	}
 	return c.leaf(a, b)

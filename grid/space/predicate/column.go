@@ -63,11 +63,13 @@ func (b *columnBinder) fieldsOf(c *cond) (fields []columnField, marked bool) {
 }
 
 func (b *columnBinder) leaf(c cond) (cond, *Error) {
+	hasElements := c.element != nil || c.op == opContains || c.op == opNotContains
+	c.left, c.right = b.parts(c.left, hasElements), b.parts(c.right, false)
 	fields, marked := b.fieldsOf(&c)
 	switch {
 	case !marked, c.left.op == termField && (c.op == opIsNull || c.op == opNotNull):
 		return c, nil
-	case fields[0].IsList() && (c.element != nil || c.op == opContains || c.op == opNotContains):
+	case fields[0].IsList() && hasElements:
 		return b.elements(c, fields)
 	}
 	for i := range fields {
@@ -90,9 +92,24 @@ func (b *columnBinder) leaf(c cond) (cond, *Error) {
 	return c, nil
 }
 
+// parts returns a term whose paths into a jsonb column also lead into a document that is held as text. So does the path of the
+// column itself if its elements are asked for.
+func (b *columnBinder) parts(t term, elements bool) term {
+	if t.op == termField && !t.path.part {
+		if column := b.columnOf(t.path.name); column.IsPart || elements && column.IsDocument() {
+			t.path, b.changed = t.path.asPart(), true
+		}
+	}
+	t.kids = slices.Clone(t.kids)
+	for i := range t.kids {
+		t.kids[i] = b.parts(t.kids[i], false)
+	}
+	return t
+}
+
 // cast returns a term whose fields have the casts of their columns.
 func (b *columnBinder) cast(t term) term {
-	if t.op == termField {
+	if t.op == termField && !t.path.part {
 		return b.castTo(t, b.columnOf(t.path.name).Cast())
 	}
 	t.kids = slices.Clone(t.kids)
@@ -149,13 +166,25 @@ func (b *columnBinder) pattern(c cond, f *columnField) (cond, *Error) {
 	switch {
 	case f.SQL.Kind() == sqltype.Char && seesPadding(&c, string(text)):
 		return cond{}, f.refuse(&c, "use =, or end the pattern with a character other than a blank and then %", "whose padding this pattern would see in SQL")
-	case f.Mark == sqltype.MarkCaseless && !folds:
+	case f.IsCaseless() && !folds:
 		return cond{}, f.refuse(&c, "use ilike", "whose patterns ignore case in SQL")
 	case f.Stored == Bytes.String() && c.op.pattern() && (folds || bytes.ContainsFunc(text, func(r rune) bool { return r == '_' || r > 0x7f })):
 		return cond{}, f.refuse(&c, "use prefix, or like with ASCII and %", "which SQL matches by bytes and not by characters")
-	case f.Mark == sqltype.MarkASCII && folds:
-		c.left = b.castTo(c.left, sqltype.AsLower)
+	case folds:
+		return b.ilike(c, f, string(text))
 	}
+	return c, nil
+}
+
+func (b *columnBinder) ilike(c cond, f *columnField, pattern string) (cond, *Error) {
+	lower, known := f.LowerCast()
+	switch {
+	case !known:
+		return cond{}, f.refuse(&c, "use like, or keep the text in lower case in a column of its own", "whose collation has rules for case that the grid lacks")
+	case lower != sqltype.AsLower && !sqltype.FoldsCase(pattern):
+		return cond{}, f.refuse(&c, "use like", "in which the grid ignores the case only of Latin, Greek, Cyrillic and Armenian letters")
+	}
+	c.left = b.castTo(c.left, lower)
 	return c, nil
 }
 

@@ -59,7 +59,7 @@ func (m *measure) term(t *term, level int) {
 		return
 	case termField:
 		m.cost += len(t.path.steps) - 1 // the node itself counts one
-		m.cast = m.cast || t.cast != sqltype.NoCast
+		m.cast = m.cast || t.writtenCast() != sqltype.NoCast
 	case termConstant:
 		m.cost-- // it is there already
 	default:

@@ -74,8 +74,8 @@ func (t *term) append(dst []byte) []byte {
 	if t.op == termNone {
 		return dst
 	}
-	if t.op == termField && t.cast != sqltype.NoCast {
-		dst = append(dst, byte(termCast), byte(t.cast))
+	if cast := t.writtenCast(); t.op == termField && cast != sqltype.NoCast {
+		dst = append(dst, byte(termCast), byte(cast))
 	} else {
 		dst = append(dst, byte(t.op))
 	}

@@ -24,12 +24,17 @@ type entry struct {
 
 // locate returns the encoded value at the path, nil if it is absent or null.
 func (e *entry) locate(p *path) []byte {
-	if e.path == nil || e.path.name != p.name {
+	if e.path == nil || e.path.name != p.name || e.path.part != p.part {
 		steps := p.steps
 		if e.element && steps[0] == elementName {
 			steps = steps[1:]
 		}
-		e.path, e.value = p, valueAt(e.fields, steps)
+		e.path = p
+		if p.part && !e.element {
+			e.value = partAt(e.fields, steps)
+		} else {
+			e.value = valueAt(e.fields, steps)
+		}
 	}
 	return e.value
 }

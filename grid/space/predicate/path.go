@@ -4,12 +4,16 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // path leads to a field: one step for each map on the way. It is immutable.
 type path struct {
 	steps []string // 1 to maxSteps
 	name  string   // as Paths gives it
+	// part is set if the path is followed by sqltype.Part. It is written and encoded as the cast AsPart. That changes no value,
+	// so the term has no cast, and is compared and looked up in indexes like any other.
+	part bool
 }
 
 // maxSteps is the length of the longest path: an entry is not nested deeper.
@@ -75,6 +79,16 @@ func SplitPath(name string) ([]string, error) {
 		return nil, err
 	}
 	return p.steps, nil
+}
+
+func (p *path) asPart() *path { return &path{steps: p.steps, name: p.name, part: true} }
+
+// partAt is valueAt for a path that is a part.
+func partAt(fields []byte, steps []string) []byte {
+	if value, ok := sqltype.Part(fields, steps); ok && msgp.KindOf(value) != msgp.Nil {
+		return value
+	}
+	return nil
 }
 
 // valueAt returns the encoded value that steps lead to, nil if it is absent or null.

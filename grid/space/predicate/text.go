@@ -105,8 +105,8 @@ func (w *writer) term(t *term, binding int) {
 			w.b.WriteString("decimal(")
 			defer w.b.WriteByte(')')
 		}
-		if t.cast != sqltype.NoCast {
-			w.b.WriteString(t.cast.String() + "(")
+		if cast := t.writtenCast(); cast != sqltype.NoCast {
+			w.b.WriteString(cast.String() + "(")
 			defer w.b.WriteByte(')')
 		}
 		w.path(t.path)

@@ -258,7 +258,7 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 		}
 		if t.element.Supported() {
 			t.kind, t.sql = kindArray, listOf(t.element)
-			if t.sql.Comparable() || t.element.mark == sqltype.MarkCaseless {
+			if t.sql.Comparable() {
 				t.mark = t.element.mark
 			}
 		}

@@ -7,14 +7,11 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-const (
-	// rawJSON is the only field of a map that holds a document as text.
-	rawJSON = "$json"
-	// exactDigits is how many decimal digits a float64 always gives back.
-	exactDigits = 15
-)
+// exactDigits is how many decimal digits a float64 always gives back.
+const exactDigits = 15
 
 // appendDocument appends the value of a jsonb document that lies inside an array of that many
 // dimensions. A document without an exact and unambiguous value is kept as text.
@@ -22,23 +19,13 @@ func appendDocument(dst, text []byte, dimensions int) []byte {
 	out, err := msgp.FromJSON(dst, text)
 	if err == nil {
 		value := out[len(dst):]
-		_, raw := rawDocument(value)
+		_, raw := sqltype.DocumentText(value)
 		ambiguous := raw || msgp.KindOf(value) == msgp.Nil || dimensions > 0 && msgp.KindOf(value) == msgp.Array
 		if !ambiguous && msgp.CheckIn(value, 1+dimensions) == nil && numbersExact(text) && reservedExact(text, value) {
 			return out
 		}
 	}
-	return msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader(dst, 1), rawJSON), text)
-}
-
-// rawDocument returns the text of a document that is kept as text.
-func rawDocument(value []byte) (text []byte, ok bool) {
-	if pairs, _, err := msgp.ReadMapHeader(value); err != nil || pairs != 1 {
-		return nil, false
-	}
-	field, _ := msgp.Field(value, rawJSON)
-	text, _, err := msgp.ReadString(field)
-	return text, err == nil
+	return sqltype.AppendDocumentText(dst, text)
 }
 
 // numbersExact reports whether every fraction in a document survives the conversion to a float.
@@ -79,7 +66,7 @@ func reservedExact(text, value []byte) bool {
 }
 
 func appendDocumentText(dst, value []byte) ([]byte, error) {
-	if text, ok := rawDocument(value); ok {
+	if text, ok := sqltype.DocumentText(value); ok {
 		return appendValidText(dst, text)
 	}
 	return msgp.AppendJSON(dst, value)

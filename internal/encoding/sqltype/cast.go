@@ -24,8 +24,13 @@ const (
 	AsDouble
 	AsDate
 	AsTimestamp
-	// AsLower puts ASCII letters in lower case.
+	// AsPart leaves a value as it is, but also finds it in a jsonb document that is held as text: see Locate.
+	AsPart
+	// AsLower puts ASCII letters in lower case, and AsSimpleLower all letters, one by one. AsFullLower also has Unicode's
+	// special rules for İ and Σ.
 	AsLower
+	AsSimpleLower
+	AsFullLower
 	// AsTexts and those after it yield the elements of an array as one list, whatever its dimensions and bounds.
 	AsTexts
 	AsChars
@@ -36,7 +41,8 @@ const (
 )
 
 var castNames = [...]string{
-	"", "sql_numeric", "sql_real", "sql_double", "sql_date", "sql_timestamp", "sql_lower",
+	"", "sql_numeric", "sql_real", "sql_double", "sql_date", "sql_timestamp", "sql_part",
+	"sql_lower", "sql_simple_lower", "sql_full_lower",
 	"sql_texts", "sql_chars", "sql_numbers", "sql_bools", "sql_byteas", "sql_timestamps",
 }
 
@@ -63,7 +69,10 @@ func (c Cast) String() string { return castNames[c] }
 func (c Cast) Known() bool { return int(c) < len(castNames) }
 
 // Sorts reports whether c is one that an order or an index may have.
-func (c Cast) Sorts() bool { return c <= AsTimestamp }
+func (c Cast) Sorts() bool { return c <= AsPart }
+
+// IsLower reports whether c puts text in lower case.
+func (c Cast) IsLower() bool { return c >= AsLower && c <= AsFullLower }
 
 // IsNumber reports whether the keys are numbers and NaN.
 func (c Cast) IsNumber() bool { return c >= AsNumeric && c <= AsDouble }
@@ -76,7 +85,7 @@ func (c Cast) OfOperand() Cast {
 	switch {
 	case c == AsReal:
 		return AsDouble
-	case c > AsLower:
+	case c >= AsTexts:
 		return NoCast
 	}
 	return c
@@ -85,7 +94,7 @@ func (c Cast) OfOperand() Cast {
 // Key returns the key of a canonical value, for which it may use buffer. What is not of the type is its own key.
 func (c Cast) Key(buffer, v []byte) []byte {
 	switch c {
-	case NoCast, AsNumeric:
+	case NoCast, AsNumeric, AsPart:
 		return v
 	case AsReal, AsDouble:
 		return c.floatKey(buffer, v)
@@ -93,8 +102,8 @@ func (c Cast) Key(buffer, v []byte) []byte {
 		return dateKey(buffer, v)
 	case AsTimestamp:
 		return timestampKey(buffer, v)
-	case AsLower:
-		return lowerKey(buffer, v)
+	case AsLower, AsSimpleLower, AsFullLower:
+		return c.lowerKey(buffer, v)
 	default:
 		return c.elements(v)
 	}
@@ -242,19 +251,4 @@ func timestampOf(v []byte) (time.Time, bool) {
 		year = 1 - year
 	}
 	return time.Date(year, at.Month(), at.Day(), at.Hour(), at.Minute(), at.Second(), at.Nanosecond(), time.UTC), true
-}
-
-func lowerKey(buffer, v []byte) []byte {
-	text, _, err := msgp.ReadString(v)
-	if err != nil {
-		return v
-	}
-	key := msgp.AppendStringHeader(buffer, len(text))
-	for _, c := range text {
-		if c >= 'A' && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		key = append(key, c)
-	}
-	return key
 }

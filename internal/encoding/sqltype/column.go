@@ -17,13 +17,14 @@ const (
 	MarkDouble           Mark = "double"
 	MarkASCII            Mark = "ascii"            // text in the locale C, where only ASCII letters have a case
 	MarkCollated         Mark = "collated"         // text that SQL orders otherwise than the grid, which goes by bytes and warns
+	MarkICU              Mark = "icu"              // collated text with Unicode's full case mapping
+	MarkLocalized        Mark = "localized"        // collated text whose case the grid does not know, such as Turkish
 	MarkNondeterministic Mark = "nondeterministic" // text that may equal other bytes
-	MarkCaseless         Mark = "caseless"         // citext
 	MarkOmitted          Mark = "omitted"          // a column whose SQL type had no room in the definition
 )
 
 // marks has each mark at its code. The codes are stored, so they are never reused or reordered.
-var marks = [...]Mark{"", MarkPlain, MarkNumeric, MarkReal, MarkDouble, MarkASCII, MarkCollated, MarkNondeterministic, MarkCaseless, MarkOmitted}
+var marks = [...]Mark{"", MarkPlain, MarkNumeric, MarkReal, MarkDouble, MarkASCII, MarkCollated, MarkICU, MarkLocalized, MarkNondeterministic, MarkOmitted}
 
 // MarkOf returns the mark of a code, and false if there is none.
 func MarkOf(code byte) (Mark, bool) {
@@ -38,6 +39,9 @@ func (m Mark) Code() byte { return byte(slices.Index(marks[:], m)) }
 
 // Known reports whether m is empty or one of the marks.
 func (m Mark) Known() bool { return slices.Contains(marks[:], m) }
+
+// IsCollated reports whether SQL may order the text otherwise than by its bytes.
+func (m Mark) IsCollated() bool { return m == MarkCollated || m == MarkICU || m == MarkLocalized }
 
 // Suffix returns what follows the type in a declaration, such as " column" or " column(real)".
 func (m Mark) Suffix() string {
@@ -66,6 +70,19 @@ type Column struct {
 	SQL  Type
 	// Stored is the name of the stored type, such as "int" or "time".
 	Stored string
+	// IsPart is set, and nothing else, for a path into a column of the type jsonb.
+	IsPart bool
+}
+
+// NullsLast reports whether an order takes null, and a missing field, for the greatest value.
+func (c Column) NullsLast() bool { return c.Mark != "" || c.IsPart }
+
+// IsDocument reports whether the column is a jsonb.
+func (c Column) IsDocument() bool { return c.Mark != "" && c.SQL.Kind() == Document }
+
+// IsCaseless reports whether the column is a citext, of any schema.
+func (c Column) IsCaseless() bool {
+	return c.SQL.Kind() == Opaque && strings.HasSuffix("."+c.SQL.parameter(), ".citext")
 }
 
 // IsList reports whether the column is an array.
@@ -137,6 +154,8 @@ func (c Column) Hint(path string) string {
 // Cast returns the cast whose keys have the order of the column's values, or NoCast if the stored values have it.
 func (c Column) Cast() Cast {
 	switch {
+	case c.IsPart:
+		return AsPart
 	case c.Mark == "" || c.IsList():
 		return NoCast
 	case c.Mark == MarkNumeric:
@@ -151,6 +170,18 @@ func (c Column) Cast() Cast {
 		return AsTimestamp
 	}
 	return NoCast
+}
+
+// LowerCast returns the cast that puts the column's text in lower case as SQL does, and false if there is none.
+func (c Column) LowerCast() (Cast, bool) {
+	switch c.Mark {
+	case MarkASCII:
+		return AsLower, true
+	case MarkICU:
+		return AsFullLower, true
+	default:
+		return AsSimpleLower, c.Mark != MarkLocalized
+	}
 }
 
 // ListCast returns the cast that yields the elements of an array.

@@ -12,7 +12,7 @@ import (
 // CollatedField returns a field that a query orders by bytes although its column has another collation, or nil.
 // sorted are the paths of its order, each with a minus if that descends.
 func CollatedField(def *space.Definition, condition []byte, sorted []string) *space.Field {
-	collated := func(f space.Field) bool { return sqltype.Mark(f.Column) == sqltype.MarkCollated }
+	collated := func(f space.Field) bool { return sqltype.Mark(f.Column).IsCollated() }
 	if !slices.ContainsFunc(def.Fields, collated) {
 		return nil
 	}
