@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -59,7 +59,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 ---
 # Source: spacegrid/templates/config.yaml
 apiVersion: v1
@@ -70,7 +70,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 data:
   spacegrid.yaml: |
     after-leave: wait
@@ -129,7 +129,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   type: ClusterIP
   selector:
@@ -151,7 +151,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -171,7 +171,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
 spec:
   replicas: 3
   serviceName: spacegrid-members
@@ -216,7 +216,7 @@ spec:
               fieldPath: spec.nodeName
         - name: SPACEGRID_ADMIN
           value: /data
-        image: spacegrid:0.6.0
+        image: spacegrid:0.7.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -8,6 +8,8 @@ import (
 
 // ReportFields adds the fields that the unit stores in its spaces to a report. It connects the unit to package member,
 // whose programs print it with --print-fields for spacegrid unit update; applications do not need it.
+//
+// Deprecated: It is internal to the grid.
 func (u *Unit) ReportFields(r *evolution.Report) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -138,6 +138,8 @@ func (f *Filtered) BeginResync(ctx context.Context, to datapump.Target) (datapum
 }
 
 // KeepsRows reports whether the sink says that it keeps rows which have no entry.
+//
+// Deprecated: It is internal to the grid.
 func (f *Filtered) KeepsRows() bool {
 	k, ok := f.FullSink.(interface{ KeepsRows() bool })
 	return ok && k.KeepsRows()

@@ -12,8 +12,8 @@ import (
 // fieldAliases is the numbered field of a definition that has its Aliases.
 const fieldAliases = 56
 
-// MaxAliases limits the aliases of a space. They share MaxExtraBytes with its other numbered fields.
-const MaxAliases = 128
+// maxAliases limits the aliases of a space. They share MaxExtraBytes with its other numbered fields.
+const maxAliases = 128
 
 // Alias is another name of a top-level field. A rename adds one and rewrites nothing, so entries, indexes, constraints
 // and running watches keep the stored name, and programs that know either name share the field. Package grid resolves
@@ -24,10 +24,12 @@ type Alias struct {
 }
 
 // StoredName returns the name under which entries have a top-level field.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) StoredName(name string) string {
 	for _, a := range d.Aliases {
 		// A reader that had begun to rename the field in the entries before it saw the alias goes on with that.
-		if a.Name == name && !d.FormerColumn(a.Stored) {
+		if a.Name == name && !d.formerColumn(a.Stored) {
 			return a.Stored
 		}
 	}
@@ -35,6 +37,8 @@ func (d *Definition) StoredName(name string) string {
 }
 
 // StoredPath is StoredName for the first step of a path.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) StoredPath(path string) string {
 	if len(d.Aliases) == 0 {
 		return path
@@ -76,13 +80,11 @@ func (d *Definition) StoredField(name, was string) (stored string, known bool) {
 func (d *Definition) Declares(name string) bool {
 	step := quotedStep(name)
 	return slices.Contains(d.KeyNames(), name) || name == d.Routing || name == d.Group ||
-		!d.FormerColumn(name) && slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == step || strings.HasPrefix(f.Path, step+".") })
+		!d.formerColumn(name) && slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == step || strings.HasPrefix(f.Path, step+".") })
 }
 
-// FormerColumn reports whether a reader gives entries another name for a field, because its column has been renamed.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) FormerColumn(name string) bool {
+// formerColumn reports whether a reader gives entries another name for a field, because its column has been renamed.
+func (d *Definition) formerColumn(name string) bool {
 	return slices.ContainsFunc(d.Source.Columns.List(), func(c Column) bool { return c.Field == name && c.Rules&ColumnRenamed != 0 })
 }
 
@@ -125,8 +127,8 @@ func (d *Definition) aliasProblem() string {
 		return ""
 	case d.Shape == ShapeBytes:
 		return "a space of opaque bytes has no fields to rename"
-	case len(d.Aliases) > MaxAliases || len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("at most %d aliases, in %d bytes with its constraints, limits, defaults and types", MaxAliases, MaxExtraBytes)
+	case len(d.Aliases) > maxAliases || len(d.numberedFields()) > MaxExtraBytes:
+		return fmt.Sprintf("at most %d aliases, in %d bytes with its constraints, limits, defaults and types", maxAliases, MaxExtraBytes)
 	}
 	for i, a := range d.Aliases {
 		if !namesOK([]string{a.Name, a.Stored}) || slices.ContainsFunc(d.Aliases[:i], a.contradicts) {

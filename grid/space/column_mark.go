@@ -18,6 +18,8 @@ func (f Field) mark() sqltype.Mark { return sqltype.Mark(f.Column) }
 func (f Field) isColumn() bool { return f.Column != "" }
 
 // HasColumns reports whether a field of the space is marked as a column: see Field.Column.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) HasColumns() bool { return slices.ContainsFunc(d.Fields, Field.isColumn) }
 
 // Column describes the field at a path. It returns the zero value unless that is marked as a column, or is a part of a jsonb column.

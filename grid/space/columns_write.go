@@ -83,6 +83,8 @@ func fieldError(code Code, d *Definition, key []byte, field, problem string) *Er
 
 // Mutate is the function [Mutate] for an entry of this space. It also follows the defaults of a reader's table: a
 // nil value starts with the constant ones, and a field that has yet to come back fails with CodeLoading.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) Mutate(key []byte, kind Kind, value []byte, ms []Mutation) ([]byte, error) {
 	rules := columnRules(d.Source.Columns.List())
 	if rules == nil || kind != KindFields {

@@ -104,16 +104,22 @@ type Constraint struct {
 }
 
 // SameRule reports whether two constraints are equal in all that a user gives.
+//
+// Deprecated: It is internal to the grid.
 func (c *Constraint) SameRule(other *Constraint) bool {
 	return bytes.Equal(c.appendRule(nil), other.appendRule(nil))
 }
 
 // SpansEntries reports whether the constraint is about several entries, so that only a transaction can check it.
+//
+// Deprecated: It is internal to the grid.
 func (c *Constraint) SpansEntries() bool {
 	return c.Kind == Unique || c.Kind == ForeignKey || c.Kind == Referenced
 }
 
 // KeyNames returns the fields that spell the key of an entry, or nil if the space has none. Do not modify the result.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) KeyNames() []string {
 	if d.Key != "" {
 		return []string{d.Key}

@@ -39,6 +39,8 @@ func (e *ConstraintError) Error() string {
 //
 // Its detail begins with the text of e. Results, replies and the refusals of handlers carry only a code and a
 // detail, so that is where [Error.As] finds the constraint in another process.
+//
+// Deprecated: It is internal to the grid.
 func (e *ConstraintError) Because(format string, args ...any) *Error {
 	return &Error{Code: CodeInvalid, Detail: e.Error() + ": " + fmt.Sprintf(format, args...), Hint: constraintHint}
 }

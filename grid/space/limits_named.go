@@ -2,6 +2,8 @@ package space
 
 // ConstraintName returns the name under which a limit with LimitNamed reports a violation of a kind: NotNull, MaxLength, or
 // Check for the range of a column.
+//
+// Deprecated: It is internal to the grid.
 func (l *Limit) ConstraintName(spaceName string, kind ConstraintKind) string {
 	suffix := "_range"
 	switch kind {

@@ -32,6 +32,8 @@ type Source struct {
 	// Limits refuse the writes of clients that the table's columns could not hold.
 	Limits Limits
 	// Columns says what the database does to the columns of a table that the grid owns.
+	//
+	// Deprecated: It is internal to the grid.
 	Columns Columns
 }
 

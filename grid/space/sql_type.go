@@ -21,6 +21,8 @@ func (f Field) hasSQLType() bool { return f.SQL != "" }
 func (f Field) isNumbered() bool { return f.isDecimal() || f.hasSQLType() }
 
 // HasSQLTypes reports whether a field of the space has an SQL type.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) HasSQLTypes() bool { return slices.ContainsFunc(d.Fields, Field.hasSQLType) }
 
 // converts reports whether partitions convert the writes and filters of the space.
@@ -29,6 +31,8 @@ func (d *Definition) converts() bool {
 }
 
 // SQLType returns the SQL of the field at a path, or "".
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) SQLType(path string) string {
 	for i := range d.Fields {
 		if f := &d.Fields[i]; f.SQL != "" && f.Path == path {

@@ -11,6 +11,8 @@ import (
 
 // StoredKey returns a key in which the values of key fields and of the routing field are spelled as their SQL types store
 // them, such as a UUID in lower case. A part that is no value of its type stays as it is: no write can have it.
+//
+// Deprecated: It is internal to the grid.
 func (d *Definition) StoredKey(key []byte) []byte {
 	if !d.HasSQLTypes() {
 		return key

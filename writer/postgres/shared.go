@@ -63,6 +63,8 @@ func sharedRelations(schema string) []relation {
 
 // SharesRows reports whether SQL writes a mapped table too: see [Mapping.Shared]. A resync overwrites those writes, so the
 // grid starts none by itself. It does not block.
+//
+// Deprecated: It is internal to the grid.
 func (w *Writer) SharesRows() bool {
 	return slices.ContainsFunc(w.cfg.Mappings, func(m Mapping) bool { return m.Shared })
 }
