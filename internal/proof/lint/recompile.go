@@ -7,8 +7,8 @@ import (
 )
 
 // recompiledLinesMax limits the code of other packages that the tests of one package may cause to be
-// compiled again. It allows test support with the API of units, but not the engine.
-const recompiledLinesMax = 16_000
+// compiled again. It allows test support and a few small packages, but not the engine.
+const recompiledLinesMax = 10_000
 
 // checkCompileOnce finds external tests that are expensive to build. If a package has test files of its own,
 // its tests use a variant of it that includes them. The go command then compiles, against that variant, every

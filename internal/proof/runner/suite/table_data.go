@@ -83,7 +83,7 @@ func data() []Suite {
 		{
 			Name: "bench-newest", About: "the newest 20 of 50,000 entries and of 5,000,000, in about 2 GiB",
 			Kind: Benchmark, Quiet: true, Usual: 3 * minute,
-			steps: runs(test("./grid", "", "-benchtime 3s -timeout 0 -sorted.entries=5000000").bench("^BenchmarkNewest20$")),
+			steps: runs(test("./grid/integration", "", "-benchtime 3s -timeout 0 -sorted.entries=5000000").bench("^BenchmarkNewest20$")),
 		},
 		{
 			Name: "handlers-bench", About: "handlers that compute for 200 microseconds, on members with a CPU quota, with one group and with three",

@@ -1,0 +1,161 @@
+package integration_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+)
+
+// A database is down for so long that its changes exceed memory. They spill to disk, survive a
+// restart of the member, and arrive once and in order. Backpressure starts when the disk quota is
+// used up too. Once all changes are delivered, the disk space is freed.
+func TestBacklogOnDisk(t *testing.T) {
+	const memory, disk, size = 512 << 10, 4 << 20, 4 << 10
+	db := newJournal()
+	config := grid.Config{
+		Name: "m1", Dir: t.TempDir(), Partitions: 4, Sinks: map[string]grid.SinkKind{"journal": kind(db)},
+		OnFatal: func(err error) { t.Error(err) },
+		Tune: func(n *cluster.NodeConfig) {
+			n.RetentionBytes, n.BacklogBytes, n.SpillBytes, n.SnapshotLogBytes = memory/4, memory, disk, 1<<20
+		},
+	}
+	g, err := grid.Open(t.Context(), config)
+	must(t, err)
+	defer func() { must(t, g.Close()) }()
+	must(t, g.AddSink(t.Context(), grid.SinkDefinition{Name: "db", Kind: "journal", Required: true}))
+	lines := openLines(t, g, "lines")
+	db.down.Store(true)
+	text, acked := string(make([]byte, size)), 0
+	write := func() error {
+		_, err := lines.Write(t.Context(), line{ID: fmt.Sprint(acked), Text: text})
+		if err == nil {
+			acked++
+		}
+		return err
+	}
+	for acked*size < disk/2 {
+		must(t, write())
+	}
+	for _, s := range inspectSinks(t, g) {
+		if s.Sink == "db" && (s.BacklogBytes < uint64(acked*size) || s.BacklogBytes > uint64(2*acked*size)) {
+			t.Errorf("%d changes of %d bytes are told as %d bytes", acked, size, s.BacklogBytes)
+		}
+	}
+	must(t, g.Close())
+	g, err = grid.Open(t.Context(), config)
+	must(t, err)
+	lines = openLines(t, g, "lines")
+	for acked*size < 2*(memory+disk) && err == nil {
+		err = write()
+	}
+	if !errors.Is(err, grid.ErrHeldBack) || acked*size < disk {
+		t.Fatalf("after %d writes of %d bytes, with room for %d on disk, the next ends with %v", acked, size, disk, err)
+	}
+	db.down.Store(false)
+	must(t, g.FlushSink(t.Context(), "db"))
+	must(t, write())
+	must(t, g.FlushSink(t.Context(), "db"))
+	db.once(t)
+	// Retention keeps memory/4, in chunks of which one is begun for each partition. The
+	// rest goes with the next trims, which follow the sink in their own time.
+	kept := int64(-1)
+	for deadline := time.Now().Add(time.Minute); (kept < memory/8 || kept > memory) && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		var status struct {
+			Log int64 `json:"log_bytes"`
+		}
+		b, err := g.Node().Inspect(t.Context(), "status")
+		must(t, err)
+		must(t, json.Unmarshal(b, &status))
+		kept = status.Log
+	}
+	if kept < memory/8 || kept > memory {
+		t.Errorf("%d bytes of changes are kept for subscribers, want about %d", kept, memory/4)
+	}
+	def, err := g.Describe(t.Context(), "lines")
+	must(t, err)
+	if got := len(db.keys(g.Partitions(), def.ID)); got != acked {
+		t.Errorf("the database has %d entries, want %d", got, acked)
+	}
+	left := -1
+	for deadline := time.Now().Add(time.Minute); left != 0 && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		must(t, write()) // a partition may keep some of the changes on disk for subscribers, until others follow
+		runtime.GC()
+		files, err := os.ReadDir(filepath.Join(config.Dir, "raft", "spill"))
+		must(t, err)
+		left = len(files)
+	}
+	if left != 0 {
+		t.Errorf("%d files are left on disk", left)
+	}
+}
+
+// A member whose memory is critical moves most of its changelog to disk, although that is far below the
+// backlog limit. A watch still resumes from the oldest change.
+func TestCriticalMemorySpillsTheChangelog(t *testing.T) {
+	const maxMemory, backlog, size, writes = 1 << 30, 8 << 20, 16 << 10, 192
+	var needed atomic.Int64
+	config := grid.Config{
+		Name: "m1", Dir: t.TempDir(), Partitions: 2, MaxMemory: maxMemory, OnFatal: func(err error) { t.Error(err) },
+		Tune: func(n *cluster.NodeConfig) { n.BacklogBytes, n.NeededMemory = backlog, needed.Load },
+	}
+	g, err := grid.Open(t.Context(), config)
+	must(t, err)
+	defer func() { must(t, g.Close()) }()
+	lines := openLines(t, g, "lines")
+	w, err := g.Watch(t.Context(), "lines", grid.WatchOptions{Now: true})
+	must(t, err)
+	for e, err := range w.Events(t.Context()) {
+		if must(t, err); e.Kind == grid.SnapshotEnd {
+			break
+		}
+	}
+	start := w.Cursor()
+	for i := range writes {
+		_, err := lines.Write(t.Context(), line{ID: fmt.Sprint(i), Text: string(make([]byte, size))})
+		must(t, err)
+	}
+	spilled := func() (bytes int64) {
+		files, err := os.ReadDir(filepath.Join(config.Dir, "raft", "spill"))
+		must(t, err)
+		for _, f := range files {
+			info, err := f.Info()
+			must(t, err)
+			bytes += info.Size()
+		}
+		return bytes
+	}
+	if got := spilled(); got != 0 {
+		t.Fatalf("%d bytes are on disk while there is memory for them", got)
+	}
+
+	needed.Store(maxMemory)
+	for deadline := time.Now().Add(time.Minute); spilled() < writes*size/2; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d of %d bytes are on disk", spilled(), writes*size)
+		}
+	}
+	w, err = g.Watch(t.Context(), "lines", grid.WatchOptions{From: start})
+	must(t, err)
+	keys := map[string]bool{}
+	for e, err := range w.Events(t.Context()) {
+		must(t, err)
+		if e.Kind == grid.Reset {
+			t.Fatalf("the watch cannot resume: %s", e.Cause)
+		}
+		if e.Kind == grid.Written {
+			keys[string(e.Entry.Key)] = true
+		}
+		if len(keys) == writes {
+			break
+		}
+	}
+}
