@@ -383,7 +383,7 @@ func TestPartsOfDocumentsCompareAsInSQL(t *testing.T) {
 		`@.s like '%" 99999999999999999999' ~ @->>'s' LIKE '%" 99999999999999999999'; ` +
 		"@ contains 7 ~ CASE jsonb_typeof(@) WHEN 'array' THEN @ @> '7' END"
 	o.filters()
-	_, err = s.g.AlterSpace(s.Context(), "typed", grid.Alteration{AddIndexes: []space.Index{{Fields: []string{"doc.n"}, Ordered: true}}})
+	_, err = s.g.AlterSpace(s.Context(), "typed", grid.Alteration{AddIndexes: []space.Index{{Name: "n", Fields: []string{"doc.n"}, Ordered: true}}})
 	s.must(err)
 	o.filters()
 	o.query("CREATE TEMPORARY TABLE typed AS SELECT id, @->'n' AS n FROM typed") // it hides the real one
