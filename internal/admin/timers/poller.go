@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
+	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
 const (
@@ -50,7 +51,7 @@ type Poller struct {
 	config Config
 	g      *grid.Grid
 	slots  chan struct{} // one item for each call in progress
-	calls  sync.WaitGroup
+	calls  stack.Pool
 
 	mu     sync.Mutex
 	firing map[string]bool // the keys of the calls in progress
