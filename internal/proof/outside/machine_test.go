@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -24,14 +25,20 @@ const (
 	programVersion = release.Program
 	// patience is the limit of one command, which may have to compile everything.
 	patience = 20 * time.Minute
+	// forgetRepository leaves only the module cache, as in a shell other than that of go install.
+	forgetRepository = "unset GONOPROXY GIT_CONFIG_COUNT"
+	// fromGit and fromArchive are in the go.mod of an application whose command came from there.
+	fromGit     = module + " v" + programVersion
+	fromArchive = "=> ./third_party/spacegrid"
 )
 
 var enabled = flag.Bool("outside", false, "install the module as a user does, which compiles all of it again")
 
 // machine is the environment of a user who has Go and has never seen this module.
 type machine struct {
-	root string // of the checkout
-	env  []string
+	root    string // of the checkout
+	env     []string
+	archive sync.Once
 }
 
 // Everything that the manual tells a user to install can be installed, and works.
@@ -43,8 +50,10 @@ func TestFromOutside(t *testing.T) {
 	m := newMachine(t)
 	m.run(t, t.TempDir(), "go install "+module+"/cmd/spacegrid@latest")
 	t.Run("Tutorial", m.checkTutorial)
-	t.Run("GoInstall", func(t *testing.T) { m.checkLivePage(t, "unset GONOPROXY GIT_CONFIG_COUNT", module+" v"+programVersion) })
+	t.Run("GoInstall", func(t *testing.T) { m.checkLivePage(t, forgetRepository, fromGit) })
 	t.Run("Archive", m.checkArchive)
+	t.Run("GuideAfterGoInstall", func(t *testing.T) { m.checkGuide(t, forgetRepository, fromGit) })
+	t.Run("GuideFromArchive", func(t *testing.T) { m.checkGuide(t, m.unpackArchive(t)+"; PATH=$download:$PATH", fromArchive) })
 	t.Run("GettingStarted", m.checkGettingStarted)
 	t.Run("JavaScript", func(t *testing.T) {
 		t.Parallel()
