@@ -137,6 +137,33 @@ func TestALeaderSpreadsTheCallsOfAReleasedClient(t *testing.T) {
 	}, withGroups(1))
 }
 
+// Of the calls that begin in its own process, a leader passes on only those that run long.
+func TestALeaderKeepsItsOwnShortCalls(t *testing.T) {
+	const callers, each = 64, 3
+	for _, takes := range []time.Duration{0, time.Millisecond} {
+		gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+			var runs cartRuns
+			runs.deploy(t, c, upTo(3)...)
+			leader := c.Leader("cart0")
+			c.Slow(leader, time.Millisecond) // so that the calls overlap
+			var wg sync.WaitGroup
+			for i := range callers {
+				wg.Go(func() {
+					for n := 1; n <= each; n++ {
+						if got, err := addOne.Call(t.Context(), c.Member(leader), cart{First: fmt.Sprint("cart", i), Takes: takes}); got != n || err != nil {
+							t.Errorf("call %d for cart %d: %d, %v", n, i, got, err)
+						}
+					}
+				})
+			}
+			wg.Wait()
+			if elsewhere := runs.sum() - runs[leader].Load(); (elsewhere > 0) != (takes > 0) {
+				t.Errorf("runs of %v: %d of %d were passed on", takes, elsewhere, runs.sum())
+			}
+		}, withGroups(1))
+	}
+}
+
 // Each call takes effect once and soon, whatever becomes of a member without data that runs it.
 func TestCallsOutliveASpareMember(t *testing.T) {
 	for name, fault := range map[string]func(c *gridtest.Cluster, leader, spare int){

@@ -50,11 +50,16 @@ func (h *groupReplica) invokeOnReplica(ctx context.Context, call *Invocation) ([
 
 // passesOn reports whether this member should spread a call, because its caller is of an earlier release and does not.
 func (n *localNode) passesOn(g GroupID, call *Invocation) bool {
-	if rpc.Placed(call) || call.Repeat || len(call.Scatter) > 0 || n.ext.across == nil || n.Cluster.State().Level < space.LevelGroups {
+	if rpc.Placed(call) || call.Repeat || len(call.Scatter) > 0 || n.Cluster.State().Level < space.LevelGroups {
 		return false
 	}
 	_, _, err := n.leading(g)
-	return err == nil && n.ext.across.RunsLong(call)
+	return err == nil && n.ext.across != nil && n.runsLong(call)
+}
+
+// runsLong reports whether the handler of a call is worth passing on. An Invoker that does not time its runs counts as long.
+func (n *localNode) runsLong(call *Invocation) bool {
+	return n.ext.across == nil || n.ext.across.RunsLong(call)
 }
 
 // hotKeyFollower implements [hotkey.Follower].

@@ -343,4 +343,3 @@ func TestAReadOfTheVersionWaitsInLine(t *testing.T) {
 		x.holds(1)
 	})
 }
-

@@ -36,7 +36,13 @@ type followerCalls struct {
 	inProgress atomic.Int32 // all calls of the router
 	members    sync.Map     // control.MemberID to *followerState
 	spares     atomic.Pointer[spareMembers]
+	runsLong   func(*rpc.Invocation) bool // nil outside of a member
 }
+
+// SpreadOnlyIf makes the router of a member keep the calls for the groups that it leads, unless runsLong says that their
+// handler is worth passing on. A short run costs a leader less than sending the call and receiving its commit. Call it
+// before r is used.
+func SpreadOnlyIf(r *Router, runsLong func(*rpc.Invocation) bool) { r.followers.runsLong = runsLong }
 
 // followerState is a circuit breaker for one follower.
 type followerState struct {
@@ -54,6 +60,9 @@ type declineCount struct {
 // invokeOnFollower makes the first attempt of a call on a follower, if it should. It reports whether the call has
 // ended.
 func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, load *keyLoad) (ended bool) {
+	if runsLong := r.followers.runsLong; runsLong != nil && r.leadsHere(x.group) && !runsLong(&x.Invocation) {
+		return false
+	}
 	choice, ok := r.chooseFollower(ctx, x, load)
 	if !ok {
 		return false
