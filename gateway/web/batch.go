@@ -153,7 +153,8 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Def
 // writeMany answers with what became of each entry, in their order; the status
 // says whether all were written.
 func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op, texts []json.RawMessage) error {
-	b := s.grid.NewBatch()
+	b := s.batches.get(s.grid)
+	defer s.batches.put(b)
 	keys := make([]json.RawMessage, len(texts))
 	ops, errs := slices.Repeat([]space.Op{op}, len(texts)), make([]error, len(texts))
 	for i, text := range texts {

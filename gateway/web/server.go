@@ -60,6 +60,7 @@ type Server struct {
 	guard   guard
 	handler http.Handler
 	sockets *live.Server
+	batches batchPool
 
 	// ctx ends when Close aborts what is still running.
 	ctx    context.Context
