@@ -28,9 +28,9 @@ func (a *app) pumpDeadCommand() *cobra.Command {
 		Short: "List, show, replay or drop the changes that a sink has rejected",
 		Long: `A sink may reject a change permanently, for example because it violates a constraint or
 does not fit a column. The change is then kept as a dead letter, and later changes to
-its key queue behind it. Other keys are not affected. Fix the cause and replay the dead
-letter, or drop it. Both apply to its whole transaction. A dead letter is identified as
-PARTITION:SEQ.
+its key queue behind it. In ordered tables, so do its whole transaction and those that
+depend on it. All others go on. Fix the cause and replay the dead letter, or drop it. Both
+apply to its whole transaction. A dead letter is identified as PARTITION:SEQ.
 
 If the sink's filter fails on a change, the value is not kept, because the filter may
 exist to hide it. Such a dead letter cannot be replayed. Fix the filter, then run

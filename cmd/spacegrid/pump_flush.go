@@ -172,8 +172,11 @@ func deadLetters(all []told[[]grid.SinkStatus], sink string) (l letterCount) {
 
 // err says what is not in the sink's tables, nil if everything is.
 func (l letterCount) err(sink string) error {
-	if l.refused+l.parked == 0 {
+	switch {
+	case l.refused+l.parked == 0:
 		return nil
+	case l.parked == 0:
+		return fmt.Errorf("not in the tables of sink %s: changes that it has refused: %d (spacegrid pump dead list %s says why)", sink, l.refused, sink)
 	}
 	return fmt.Errorf("not in the tables of sink %s: %d changes, of which it has refused %d; the others wait for those (spacegrid pump dead list %s says why)",
 		sink, l.refused+l.parked, l.refused, sink)

@@ -83,7 +83,7 @@ func (a *app) readerAddCommand() *cobra.Command {
 		Use:   "add NAME --config @FILE",
 		Short: "Add a reader and start loading its tables",
 		Long: `Add first has a member check the database, the members' memory, and that the spaces are
-empty or absent. If anything is wrong, it lists all problems and creates nothing. Adding a
+empty or absent. If anything is wrong, it lists the problems and creates nothing. Adding a
 reader again with the same settings changes nothing.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -20,7 +20,7 @@ loaded. One that is left out keeps its entries, in an ordinary space. One with o
 or another where is read again in the background, and its entries stay readable meanwhile.
 The key and load of a space cannot be altered, and its owner only from grid to shared.
 
-If anything is wrong, alter lists all problems and changes nothing. It refuses to leave out a
+If anything is wrong, alter lists the problems and changes nothing. It refuses to leave out a
 table that the grid owns while the table lacks writes.
 
 A column that is added, widened or dropped in the database needs no command.`,

@@ -130,7 +130,7 @@ func (r *scaleReport) group(g *Group, weights []control.Weight) {
 	r.Groups = append(r.Groups, v)
 	switch {
 	case !control.HasMajority(r.s, g, "") && v.Leader == "":
-		r.troublef("group %d has no majority: bring a member of it back (if they are gone for good, start cold from the stores: docs/scale.md)", g.ID)
+		r.troublef("group %d has no majority: bring a member of it back (if they are gone for good, start cold from the stores: docs/recover.md)", g.ID)
 	case v.Leader == "":
 		r.troublef("no leader of group %d answers", g.ID)
 	case led.Waits != "":

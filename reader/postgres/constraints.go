@@ -11,7 +11,7 @@ import (
 )
 
 // constraintsNote explains the setting in a plan.
-const constraintsNote = "With constraints, the grid refuses a write that breaks a constraint which it checks. It needs level 23."
+const constraintsNote = "With constraints, the grid refuses a write that breaks a constraint which it checks."
 
 var _ source.Constrainer = (*database)(nil)
 

@@ -16,7 +16,7 @@ const columnsVersionQuery = `
 SELECT md5(coalesce(string_agg(concat(attrelid, ':', xmin), ',' ORDER BY attnum), '')) FROM pg_attribute WHERE attrelid = to_regclass($1)`
 
 // enforceNote explains the setting in a plan.
-const enforceNote = "With enforce, the grid refuses a write that a column cannot hold, by its length, range or NOT NULL. It needs level 15."
+const enforceNote = "With enforce, the grid refuses a write that a column cannot hold, by its length, range or NOT NULL."
 
 // knownLimits are the limits of a table as of one version of its columns.
 type knownLimits struct {

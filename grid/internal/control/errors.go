@@ -53,7 +53,7 @@ var codeWords = [...]string{
 var codeHints = [...]string{
 	CodeBusy:             "try again later; spacegrid scale status shows what is under way",
 	CodeCopies:           "add a member first, or accept it with --copies-may-shrink",
-	CodeMajority:         "bring a member of it back, or start cold from the stores: docs/scale.md",
+	CodeMajority:         "bring a member of it back, or start cold from the stores: docs/recover.md",
 	CodeNotFormed:        "form it, or join one that is",
 	CodeFormed:           "join it instead",
 	CodeStaleIncarnation: "start the member with a new incarnation",

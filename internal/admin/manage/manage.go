@@ -56,7 +56,7 @@ const (
 // Member begins one of those, and returns when the cluster has agreed to.
 func Member(ctx context.Context, g *grid.Grid, do, name string, copiesMayShrink bool) error {
 	if err := engine.Router(g).Agree(ctx); err != nil {
-		return fmt.Errorf("members cannot change without a majority of them (spacegrid scale status; the way out is in docs/scale.md): %w", err)
+		return fmt.Errorf("members cannot change without a majority of them (spacegrid scale status; the way out is in docs/recover.md): %w", err)
 	}
 	m, ok := engine.Router(g).State().Member(cluster.MemberID(name))
 	switch {

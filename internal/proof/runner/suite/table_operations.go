@@ -55,8 +55,8 @@ func applications() []Suite {
 			),
 		},
 		{
-			Name: "outside", About: "install from git, the archive and npm into empty directories, and follow the tutorial",
-			Kind: Long, Needs: []Need{node, postgres}, Cores: Computes, Usual: 7 * minute,
+			Name: "outside", About: "install from git, the archive and npm into empty directories, and follow the tutorial and the guide",
+			Kind: Long, Needs: []Need{node, postgres}, Cores: Computes, Usual: 9 * minute,
 			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient")),
 		},
 		{
