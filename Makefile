@@ -73,7 +73,7 @@ proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
 HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/spacegrid|provision)$$
 # The go command starts packages in the order in which they are named. These take longest, so they must not start last.
-SLOWEST := ./grid/cluster ./grid/integration ./gateway/resp
+SLOWEST := ./grid/cluster ./grid/integration ./gateway/resp ./reader/postgres ./processingunit ./member
 PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof $(SLOWEST) ./... | grep -vE '$(HARNESS)')
 # Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.
