@@ -4,6 +4,7 @@ package deploy_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"io"
@@ -14,10 +15,14 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
+	"github.com/spacegrid/spacegrid/processingunit"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
@@ -206,20 +211,58 @@ func TestAStandbySite(t *testing.T) {
 
 // With workers.rules, the workers' user has exactly those. Without them it owns only those system spaces that units use.
 func TestRulesOfWorkers(t *testing.T) {
-	const system = "own:spacegrid.locks own:spacegrid.rates own:spacegrid.tasks own:spacegrid.changes-dead own:spacegrid.rooms own:spacegrid.tickets.* "
+	const (
+		system = "own:spacegrid.locks own:spacegrid.rates own:spacegrid.tasks own:spacegrid.changes-dead own:spacegrid.rooms own:spacegrid.tickets.* "
+		unit   = " call:shop run:shop own:shop.* read:spacegrid.tables:shop/state* write:spacegrid.tables:shop/worker/*"
+	)
 	for values, want := range map[string]string{
 		"workers.rules={run:shop,write:spacegrid.locks:shop/*}": "run:shop write:spacegrid.locks:shop/*",
-		"workers.rules=null":      system + "own:* call:shop run:shop",
-		"workers.spaces={orders}": system + "own:orders call:shop run:shop",
+		"workers.rules=null":      system + "own:*" + unit,
+		"workers.spaces={orders}": system + "own:orders" + unit,
 	} {
-		var file struct {
-			Users map[string]struct{ Rules []string }
-		}
-		text, _ := render(t, "--set", "program={shop},workers.units={shop},"+values).at("ConfigMap/spacegrid", "data grid.yaml").(string)
-		if err := yaml.Unmarshal([]byte(text), &file); err != nil || strings.Join(file.Users["worker"].Rules, " ") != want {
-			t.Errorf("%s: %q, %v", values, file.Users["worker"].Rules, err)
+		if got := strings.Join(workerRules(t, values), " "); got != want {
+			t.Errorf("%s: %q", values, got)
 		}
 	}
+}
+
+// Without workers.rules, the workers have every right that a unit's declarations need, if workers.spaces names its spaces.
+func TestDefaultRulesCoverEveryDeclaration(t *testing.T) {
+	type order struct {
+		ID string `grid:"id,key"`
+	}
+	u := processingunit.New("shop")
+	orders := processingunit.Table[order](u, "orders", processingunit.GridOwns)
+	processingunit.Timer(u, processingunit.Method[order, order]{Unit: "shop", Name: "expire"})
+	processingunit.Lock(u, "stock", grid.LockOptions{})
+	processingunit.RateLimit(u, "buyers", grid.Rate{Count: 1, Per: time.Second})
+	processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{PerMinute: 1})
+	processingunit.Every(u, "report", "@every 1h", func(context.Context, *processingunit.Job[processingunit.Tick]) error { return nil }, processingunit.WorkOptions{})
+	processingunit.Watch(u, "mail", orders, func(context.Context, processingunit.Change[order]) error { return nil }, processingunit.WorkOptions{})
+	texts, err := u.WorkerRules()
+	needed, errNeeded := access.ParseRules(texts...)
+	granted, errGranted := access.ParseRules(workerRules(t, "workers.spaces={orders}")...)
+	if err := errors.Join(err, errNeeded, errGranted); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range needed {
+		if !granted.Allow(access.Need{Right: r.Right, Name: r.Name, Key: []byte(r.Prefix)}) {
+			t.Errorf("the workers lack %s", r)
+		}
+	}
+}
+
+// workerRules returns the rules that the chart gives the workers of the unit shop.
+func workerRules(t *testing.T, values string) []string {
+	t.Helper()
+	var file struct {
+		Users map[string]struct{ Rules []string }
+	}
+	text, _ := render(t, "--set", "program={shop},workers.units={shop},"+values).at("ConfigMap/spacegrid", "data grid.yaml").(string)
+	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
+		t.Fatal(err)
+	}
+	return file.Users["worker"].Rules
 }
 
 // Values that cannot work are refused by name.

@@ -82,7 +82,7 @@ metrics:
 # Workers run `program` without holding data.
 workers:
   units: [] # the names of the program's units. Empty: no workers
-  rules: [] # the lines that `program --print-rules` prints. Empty: workers own `spaces` and the locks, rate limits, schedules and watches of all units
+  rules: [] # the lines that `program --print-rules` prints. Empty: workers own `spaces`, the spaces named UNIT.*, and the system spaces that units use
   spaces: ["*"] # not used with `rules`
   replicas: 1 # not used with KEDA
   resources:

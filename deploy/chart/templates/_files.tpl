@@ -35,7 +35,10 @@ the number of members must not restart them.
 {{- with .Values.workers.units }}
   {{- $worker := list "own:spacegrid.locks" "own:spacegrid.rates" "own:spacegrid.tasks" "own:spacegrid.changes-dead" "own:spacegrid.rooms" "own:spacegrid.tickets.*" }}
   {{- range $.Values.workers.spaces }}{{ $worker = append $worker (print "own:" .) }}{{ end }}
-  {{- range . }}{{ $worker = concat $worker (list (print "call:" .) (print "run:" .)) }}{{ end }}
+  {{- range . }}
+    {{- $worker = concat $worker (list (print "call:" .) (print "run:" .) (print "own:" . ".*")) }}
+    {{- $worker = concat $worker (list (print "read:spacegrid.tables:" . "/state*") (print "write:spacegrid.tables:" . "/worker/*")) }}
+  {{- end }}
   {{- with $.Values.workers.rules }}
     {{- $worker = . }}
     {{- range $.Values.workers.units }}
