@@ -195,7 +195,7 @@ func readerRefused(v *View, r *Reader) Alarm {
 	case len(r.Differences) > 0:
 		return Alarm{
 			after: readerPatience,
-			Says:  fmt.Sprintf("Reader %s has entries that differ from their rows: %s.", r.Name, strings.Join(r.Differences, "; ")),
+			Says:  fmt.Sprintf("Reader %s cannot keep its entries equal to their rows: %s.", r.Name, strings.Join(r.Differences, "; ")),
 			Do:    "Fix the cause. Then check that they are equal:", Command: v.command("reader wait " + shellWord(r.Name)),
 		}
 	default:
