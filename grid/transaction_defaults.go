@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -12,7 +13,7 @@ import (
 
 // completedWrite returns a value with the fields that it leaves out, as far as the transaction knows the entry.
 func (x *txEntry) completedWrite(def *space.Definition, value []byte) []byte {
-	if def.Source.Columns == (space.Columns{}) {
+	if def.Source.Columns == (columnrule.Table{}) {
 		return value
 	}
 	if !x.looked && !x.written {
@@ -25,7 +26,7 @@ func (x *txEntry) completedWrite(def *space.Definition, value []byte) []byte {
 // completeOwnWrite reads the stored entry for a write that was buffered without it, if that lacks a column with a default.
 func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	def, own := x.incomplete, x.entry
-	if x.incomplete = nil; x.looked || x.fields() == nil || !def.LacksComputed(own.Value) {
+	if x.incomplete = nil; x.looked || x.fields() == nil || !def.Source.Columns.LacksComputed(own.Value) {
 		return nil
 	}
 	x.written, x.present = false, false
@@ -56,5 +57,5 @@ func startsFromNothing(def *space.Definition, value []byte, m *space.Mutation) b
 	if _, present := msgp.Field(value, m.Field); present || len(m.Path) == 0 && (m.Code == space.MutSet || m.Code == space.MutUnset) {
 		return false
 	}
-	return !slices.ContainsFunc(def.Source.Columns.List(), func(c space.Column) bool { return c.Field == m.Field && c.Rules&space.ColumnComputed != 0 })
+	return !slices.ContainsFunc(def.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == m.Field && c.Rules&columnrule.Computed != 0 })
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // fieldAliases is the numbered field of a definition that has its Aliases.
@@ -36,44 +36,6 @@ func (d *Definition) StoredName(name string) string {
 	return name
 }
 
-// StoredPath is StoredName for the first step of a path.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) StoredPath(path string) string {
-	if len(d.Aliases) == 0 {
-		return path
-	}
-	steps, err := predicate.SplitPath(path)
-	if err != nil || d.StoredName(steps[0]) == steps[0] {
-		return path
-	}
-	steps[0] = d.StoredName(steps[0])
-	for i := range steps {
-		steps[i] = quotedStep(steps[i])
-	}
-	return strings.Join(steps, ".")
-}
-
-// StoredField is StoredName for a field that has been renamed from was, unless that is empty. If neither the aliases nor
-// the declared fields tell which name entries have, it returns was and false.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) StoredField(name, was string) (stored string, known bool) {
-	if stored = d.StoredName(name); was == "" || stored != name {
-		return stored, true
-	}
-	if stored = d.StoredName(was); stored != was {
-		return stored, true
-	}
-	if d.Declares(was) {
-		return was, true
-	}
-	if d.Declares(name) || slices.ContainsFunc(d.Aliases, func(a Alias) bool { return a.Stored == name }) {
-		return name, true
-	}
-	return was, slices.ContainsFunc(d.Aliases, func(a Alias) bool { return a.Stored == was })
-}
-
 // Declares reports whether a top-level field, or one inside of it, is declared or has a role such as the key's.
 //
 // Deprecated: It is internal to the grid.
@@ -85,24 +47,7 @@ func (d *Definition) Declares(name string) bool {
 
 // formerColumn reports whether a reader gives entries another name for a field, because its column has been renamed.
 func (d *Definition) formerColumn(name string) bool {
-	return slices.ContainsFunc(d.Source.Columns.List(), func(c Column) bool { return c.Field == name && c.Rules&ColumnRenamed != 0 })
-}
-
-// AliasedColumns returns the stored names of those columns of a table that have an alias as their name, or nil. A column
-// keeps its name if another one stands for the same field.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) AliasedColumns(columns []string) (fields map[string]string) {
-	for _, a := range d.Aliases {
-		rival := func(column string) bool { return column != a.Name && d.StoredName(column) == a.Stored }
-		if slices.Contains(columns, a.Name) && d.StoredName(a.Name) == a.Stored && !slices.ContainsFunc(columns, rival) {
-			if fields == nil {
-				fields = map[string]string{}
-			}
-			fields[a.Name] = a.Stored
-		}
-	}
-	return fields
+	return slices.ContainsFunc(d.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == name && c.Rules&columnrule.Renamed != 0 })
 }
 
 // AddAliases adds those aliases that contradict none of d's, so the first of two concurrent renames decides.

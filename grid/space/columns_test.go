@@ -7,17 +7,18 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // newTableSpace returns a loaded space of reader 7 with these columns.
-func newTableSpace(t *testing.T, level space.Level, columns ...space.Column) *priceList {
+func newTableSpace(t *testing.T, level space.Level, columns ...columnrule.Column) *priceList {
 	t.Helper()
 	l := newPriceList(t, level)
 	state := space.Definition{ID: 2, Name: "state", Shape: space.ShapeAny, Source: space.Source{ReadOnly: true}}
 	l.def.Source = space.Source{Reader: "shop", Number: 7, State: state.ID}
 	if columns != nil {
-		l.def.Source.Columns = space.NewColumns(1, columns)
+		l.def.Source.Columns = columnrule.NewTable(1, columns)
 	}
 	l.apply(space.DefineCommand(&state))
 	l.apply(space.DefineCommand(&l.def))
@@ -42,9 +43,9 @@ func (l *priceList) wantValue(key, want string) space.Entry {
 
 // A transaction's own mutations give the same values and errors as those of a partition.
 func TestMutationsFollowColumns(t *testing.T) {
-	columns := []space.Column{
-		{Field: "credits", Rules: space.ColumnComputed, Default: msgp.AppendInt(nil, 100)},
-		{Field: "ticket", Rules: space.ColumnComputed | space.ColumnDrawn},
+	columns := []columnrule.Column{
+		{Field: "credits", Rules: columnrule.Computed, Default: msgp.AppendInt(nil, 100)},
+		{Field: "ticket", Rules: columnrule.Computed | columnrule.Drawn},
 	}
 	one := msgp.AppendInt(nil, 1)
 	for _, c := range []struct {
@@ -83,7 +84,7 @@ func TestPatches(t *testing.T) {
 	l.send(l.row("k", `{"a":1,"b":1,"c":1}`))
 	e := l.wantValue("k", `{"a":1,"b":1,"c":1}`)
 	one, two := l.json("1"), l.json("2")
-	patch := l.def.PatchOp(&e, []space.FieldPatch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
+	patch := l.def.PatchOp(&e, []columnrule.Patch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
 	l.send(l.row("k", `{"a":1,"b":5,"c":1}`))
 	reply := l.apply(space.Command{Ops: []space.Op{patch}})
 	l.wantValue("k", `{"a":2,"b":5,"d":2}`)
@@ -101,7 +102,7 @@ func TestPatches(t *testing.T) {
 
 // Columns survive the codec of definitions. Below their level, a partition takes neither them nor a patch.
 func TestColumnsNeedTheirLevel(t *testing.T) {
-	columns := []space.Column{{Field: "a", Rules: space.ColumnComputed, Default: []byte{1}}, {Field: "b", Rules: space.ColumnRenamed, NewName: "c"}}
+	columns := []columnrule.Column{{Field: "a", Rules: columnrule.Computed, Default: []byte{1}}, {Field: "b", Rules: columnrule.Renamed, NewName: "c"}}
 	l := newTableSpace(t, space.LevelTables, columns...)
 	def, err := space.DecodeDefinition(space.AppendDefinition(nil, &l.def))
 	if err != nil || def.Source.Columns.Version() != 1 || !reflect.DeepEqual(def.Source.Columns.List(), columns) {
@@ -110,14 +111,14 @@ func TestColumnsNeedTheirLevel(t *testing.T) {
 	if code := l.send(def.CheckColumnsOp([]byte("k"))); code != space.OK {
 		t.Errorf("the check of the same columns: %v", code)
 	}
-	if def.Source.Columns = space.NewColumns(2, columns); l.send(def.CheckColumnsOp([]byte("k"))) == space.OK {
+	if def.Source.Columns = columnrule.NewTable(2, columns); l.send(def.CheckColumnsOp([]byte("k"))) == space.OK {
 		t.Error("the check of other columns has passed")
 	}
 
 	earlier := newTableSpace(t, space.LevelTables-1)
 	earlier.send(earlier.row("k", `{"a":1}`))
 	e := earlier.wantValue("k", `{"a":1}`)
-	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.send(def.PatchOp(&e, []space.FieldPatch{{Field: "d", New: []byte{1}}})) == space.OK {
+	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.send(def.PatchOp(&e, []columnrule.Patch{{Field: "d", New: []byte{1}}})) == space.OK {
 		t.Error("an earlier level has taken columns or a patch")
 	}
 }

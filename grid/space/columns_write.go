@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -14,7 +15,7 @@ import (
 const awaitedHint = "nothing was written; try again in a moment (spacegrid reader status shows what the reader waits for)"
 
 // columnRules is the decoded Source.Columns of a space. In its methods, before is nil for a new entry.
-type columnRules []Column
+type columnRules []columnrule.Column
 
 // completed returns a value with the fields that it leaves out: those of the value before, or else the constant
 // defaults. A value that would become too large or too deep stays as it is.
@@ -44,13 +45,13 @@ func (rules columnRules) completed(before, value []byte) []byte {
 func (rules columnRules) refuseChange(d *Definition, key, before, value []byte) *Error {
 	for i := range rules {
 		c := &rules[i]
-		if c.Rules&(ColumnStale|ColumnRenamed) == 0 {
+		if c.Rules&(columnrule.Stale|columnrule.Renamed) == 0 {
 			continue
 		}
 		old, _ := msgp.Field(before, c.Field)
 		switch now, given := msgp.Field(value, c.Field); {
 		case !given || bytes.Equal(old, now):
-		case c.Rules&ColumnStale != 0:
+		case c.Rules&columnrule.Stale != 0:
 			return fieldError(CodeLoading, d, key, c.Field, "is being read from the table again, because its column has changed")
 		case msgp.KindOf(now) != msgp.Nil || old != nil:
 			return fieldError(CodeInvalid, d, key, c.Field, "has no column, because that was renamed to "+c.NewName)
@@ -68,9 +69,9 @@ func (rules columnRules) refuseMutations(d *Definition, key, before []byte, ms [
 			continue
 		}
 		switch _, known := msgp.Field(before, c.Field); {
-		case before == nil && c.Rules&ColumnDrawn != 0:
+		case before == nil && c.Rules&columnrule.Drawn != 0:
 			return fieldError(CodeInvalid, d, key, c.Field, "gets its default from the database, so a new entry can only set it")
-		case before != nil && !known && c.Rules&ColumnComputed != 0:
+		case before != nil && !known && c.Rules&columnrule.Computed != 0:
 			return fieldError(CodeLoading, d, key, c.Field, "has not come back from the database yet")
 		}
 	}
@@ -109,16 +110,6 @@ func (d *Definition) Mutate(key []byte, kind Kind, value []byte, ms []Mutation) 
 // Deprecated: It is internal to the grid.
 func (d *Definition) Completed(before, value []byte) []byte {
 	return columnRules(d.Source.Columns.List()).completed(before, value)
-}
-
-// LacksComputed reports whether a value leaves out a column to which a reader's table gives values.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) LacksComputed(value []byte) bool {
-	return slices.ContainsFunc(d.Source.Columns.List(), func(c Column) bool {
-		_, given := msgp.Field(value, c.Field)
-		return !given && c.Rules&ColumnComputed != 0
-	})
 }
 
 // mutateEntry is prepared.mutate for an entry of a space. If the entry does not exist, its value is the empty one.

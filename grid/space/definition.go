@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // Bounds of definitions and entries. They are part of the state machine: a
@@ -277,7 +278,7 @@ func (d *Definition) Validate() error {
 		return bad("its columns, limits and defaults take more than %d bytes", MaxExtraBytes)
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
-	case d.Source.Columns != Columns{} && len(d.numberedFields()) > MaxExtraBytes:
+	case d.Source.Columns != columnrule.Table{} && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("the defaults of its columns and its decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
 		return bad("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)

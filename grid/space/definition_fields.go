@@ -3,6 +3,8 @@ package space
 import (
 	"encoding/binary"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // The numbered fields of a definition that this release knows. A field with the value zero is
@@ -94,7 +96,7 @@ func (d *Definition) Level() Level {
 		return LevelColumns
 	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes(), len(d.Aliases) > 0:
 		return LevelConstraints
-	case d.Source.Columns != Columns{}:
+	case d.Source.Columns != columnrule.Table{}:
 		return LevelTables
 	case d.Evict != EvictToArchive:
 		return LevelEviction

@@ -29,11 +29,18 @@ type Sort struct {
 	// Decimal orders the values as decimal numbers. It needs LevelDecimal.
 	Decimal bool
 	// Enum is the SQL of a [Field] that is an enum, and orders the values by its labels. It needs LevelConstraints.
+	//
+	// Deprecated: It is internal to the grid.
 	Enum string
-	// NullsLast takes null for the greatest value, and an entry that lacks the field for null. Cast, unless it is 0,
-	// says how the values of such a field are read. The grid sets both for a [Field] with a Column, from LevelColumns on.
+	// NullsLast takes null for the greatest value, and an entry that lacks the field for null. The grid sets it for a
+	// [Field] with a Column, from LevelColumns on.
+	//
+	// Deprecated: It is internal to the grid.
 	NullsLast bool
-	Cast      uint8
+	// Cast, unless it is 0, says how the values of such a field are read.
+	//
+	// Deprecated: It is internal to the grid.
+	Cast uint8
 	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
 	After []byte
 	// Limit is the maximum number of entries, at least 1.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -31,10 +32,10 @@ type Source struct {
 	OnMiss bool
 	// Limits refuse the writes of clients that the table's columns could not hold.
 	Limits Limits
-	// Columns says what the database does to the columns of a table that the grid owns.
+	// Columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
 	//
 	// Deprecated: It is internal to the grid.
-	Columns Columns
+	Columns columnrule.Table
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails

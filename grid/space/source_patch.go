@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -14,20 +15,12 @@ import (
 // patchDigestBytes is how much of a value's fingerprint a patch compares.
 const patchDigestBytes = 16
 
-// FieldPatch replaces a top-level field that still has the value Old. A nil value is an absent field.
-//
-// Deprecated: It is internal to the grid.
-type FieldPatch struct {
-	Field    string
-	Old, New []byte
-}
-
 // PatchOp returns a reader's operation that applies patches to an entry, and keeps its lease. It does nothing if the
 // entry has been removed since it was read. Result.Count is the number of fields that no longer had their Old value.
 // It fails with CodeClaimed while a claim hides the entry.
 //
 // Deprecated: It is internal to the grid.
-func (d *Definition) PatchOp(e *Entry, patches []FieldPatch) Op {
+func (d *Definition) PatchOp(e *Entry, patches []columnrule.Patch) Op {
 	b := binary.AppendUvarint(nil, e.Order)
 	for _, x := range patches {
 		b = appendBytes(appendBytes(appendString(b, x.Field), patchDigest(x.Old)), x.New)
@@ -41,7 +34,7 @@ func (d *Definition) PatchOp(e *Entry, patches []FieldPatch) Op {
 // Deprecated: It is internal to the grid.
 func (d *Definition) CheckColumnsOp(key []byte) Op {
 	o := d.PatchOp(&Entry{Key: key}, nil)
-	o.Match = d.Source.Columns.checksum()
+	o.Match = d.Source.columnsChecksum()
 	return o
 }
 
@@ -58,7 +51,7 @@ func (o *Op) patchesRow(level Level) bool {
 
 func (p *Partition) preparePatch(sp *entries, o *Op, i int) Code {
 	if o.Match != 0 {
-		if o.Match != sp.def.Source.Columns.checksum() {
+		if o.Match != sp.def.Source.columnsChecksum() {
 			return CodeConflict
 		}
 		return OK

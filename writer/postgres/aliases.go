@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // In a reader's table, a column whose name is an alias in its space takes the field of the stored name. The catalog is read
@@ -29,14 +30,14 @@ func (x *existingTable) bindAliases(t *pgtable.Table) {
 		x.columnNames[i] = t.Columns[i].Name
 	}
 	if x.space != nil {
-		x.aliased = x.space.AliasedColumns(x.columnNames)
+		x.aliased = declared.AliasedColumns(x.space, x.columnNames)
 	}
 }
 
 // followsAliases reports whether a layout has the names that a definition gives. If not, the next one will.
 func (w *Writer) followsAliases(l *layout, def *space.Definition) bool {
 	x := l.existing
-	aliased := def.AliasedColumns(x.columnNames)
+	aliased := declared.AliasedColumns(def, x.columnNames)
 	if !slices.ContainsFunc(x.columnNames, func(name string) bool { return aliased[name] != x.aliased[name] }) {
 		return true
 	}

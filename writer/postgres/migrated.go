@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -21,8 +21,8 @@ const outdatedQuery = `SELECT coalesce(min(name), '') FROM unnest($1::text[], $2
 type migrations map[*layout]migration
 
 type migration struct {
-	version uint64         // 0 if there is no record
-	columns []space.Column // those that a migration concerns
+	version uint64              // 0 if there is no record
+	columns []columnrule.Column // those that a migration concerns
 	// triggered are the fields that the database sets although their columns have no default.
 	triggered []string
 	misnamed  bool // the layout does not follow the aliases of the space
@@ -38,12 +38,12 @@ func (o *orderedSession) migrationOf(s *step) migration {
 		m.version, m.misnamed = def.Source.Columns.Version(), !o.w.followsAliases(s.layout, def)
 		m.columns = def.Source.Columns.List()
 		for _, c := range m.columns {
-			if c.Rules&space.ColumnComputed != 0 && c.Rules&space.ColumnDrawn == 0 && c.Default == nil {
+			if c.Rules&columnrule.Computed != 0 && c.Rules&columnrule.Drawn == 0 && c.Default == nil {
 				m.triggered = append(m.triggered, c.Field)
 			}
 		}
-		m.columns = slices.DeleteFunc(m.columns, func(c space.Column) bool {
-			return c.Rules&(space.ColumnStale|space.ColumnHeld|space.ColumnForwarded) == 0
+		m.columns = slices.DeleteFunc(m.columns, func(c columnrule.Column) bool {
+			return c.Rules&(columnrule.Stale|columnrule.Held|columnrule.Forwarded) == 0
 		})
 	}
 	if o.migrations == nil {
@@ -70,7 +70,7 @@ func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, erro
 	row.step, s.unmapped = s, current.unmapped
 	for _, c := range columns { // an outdated value must not come along with a whole row
 		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.field() == c.Field })
-		if at >= 0 && c.Rules&space.ColumnStale != 0 && !inserts && !current.changes(c.Field) {
+		if at >= 0 && c.Rules&columnrule.Stale != 0 && !inserts && !current.changes(c.Field) {
 			row.mask[at] = 0
 		}
 	}
@@ -85,15 +85,15 @@ func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, erro
 
 // migrated returns a copy of a step in which the fields of renamed columns have the new names. It refuses a step that
 // changes a held field.
-func (s *step) migrated(columns []space.Column) (_ *step, err error) {
+func (s *step) migrated(columns []columnrule.Column) (_ *step, err error) {
 	next, change := *s, *s.change
 	next.change = &change
 	for _, c := range columns {
 		switch {
-		case c.Rules&space.ColumnHeld != 0 && s.changes(c.Field):
+		case c.Rules&columnrule.Held != 0 && s.changes(c.Field):
 			return nil, &fault{c.Field, "the column was renamed, replaced or rewritten, and this write may rest on a value from before " +
 				"(drop the letter, run spacegrid reader wait, and make the write again)"}
-		case c.Rules&space.ColumnForwarded == 0:
+		case c.Rules&columnrule.Forwarded == 0:
 			continue
 		case !s.layout.existing.fields[c.NewName]:
 			return nil, fmt.Errorf("postgres: column %s of table %s was renamed to %s, and the sink waits for its new settings", c.Field, s.layout.table, c.NewName)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -30,7 +31,7 @@ func (s *session) writeResynced(items []item, known places, after space.Seq, x *
 
 // writeMigrating leaves the held columns of existing rows as they are. It refuses an entry whose value of one may be a write
 // that the row lacks.
-func (o *orderedSession) writeMigrating(l *layout, items []item, columns []space.Column, after space.Seq) error {
+func (o *orderedSession) writeMigrating(l *layout, items []item, columns []columnrule.Column, after space.Seq) error {
 	steps, all := make([]step, 0, len(items)), make([]*step, 0, len(items))
 	for _, x := range items {
 		change := *x.change
@@ -67,7 +68,7 @@ func (o *orderedSession) writeMigrating(l *layout, items []item, columns []space
 		}
 		s.change.Before = s.change.Value
 		for _, c := range columns {
-			if c.Rules&space.ColumnForwarded != 0 {
+			if c.Rules&columnrule.Forwarded != 0 {
 				s.change.Before, _ = msgp.UnsetField(nil, s.change.Before, c.Field) // nil counts as a change of all fields
 			}
 		}
@@ -79,13 +80,13 @@ func (o *orderedSession) writeMigrating(l *layout, items []item, columns []space
 }
 
 // differsInHeld reports whether an entry has another value than its row in a held column.
-func (o *orderedSession) differsInHeld(s *step, columns []space.Column) (bool, error) {
+func (o *orderedSession) differsInHeld(s *step, columns []columnrule.Column) (bool, error) {
 	row, why := s.layout.encode(s, false)
 	if why != nil {
 		return true, nil //nolint:nilerr // the write reports it
 	}
 	return o.rowDiffers(row, func(x *layoutColumn) bool {
 		_, given := msgp.Field(s.change.Value, x.field())
-		return given && slices.ContainsFunc(columns, func(c space.Column) bool { return c.Field == x.field() && c.Rules&space.ColumnHeld != 0 })
+		return given && slices.ContainsFunc(columns, func(c columnrule.Column) bool { return c.Field == x.field() && c.Rules&columnrule.Held != 0 })
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
@@ -110,7 +111,9 @@ func (o *orderedSession) writeOrReject(txns []*transaction) error {
 	return cmp.Or(o.recordRows(b, done), o.recordJobs(done), err)
 }
 
-func (o *orderedSession) migratingColumns(s *step) []space.Column { return o.migrationOf(s).columns }
+func (o *orderedSession) migratingColumns(s *step) []columnrule.Column {
+	return o.migrationOf(s).columns
+}
 
 // reject rejects a transaction. why is its refusal, or nil if it has a conflict or touches a key with a dead letter.
 func (o *orderedSession) reject(t *transaction, why error) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -35,7 +36,7 @@ type sharedRows map[rowID]sharedRow
 
 // judge decides which transactions are rejected, and returns the rows as they are afterwards. migrating returns the
 // columns of a step's table that a migration concerns.
-func (known sharedRows) judge(txns []*transaction, migrating func(*step) []space.Column) sharedRows {
+func (known sharedRows) judge(txns []*transaction, migrating func(*step) []columnrule.Column) sharedRows {
 	rows, next := make(sharedRows, len(known)), sharedRows{}
 	maps.Copy(rows, known)
 	for _, t := range txns {
@@ -100,7 +101,7 @@ func (r *sharedRow) follows(s *step) bool {
 }
 
 // conflict returns why a step must not be written, or nil.
-func (r *sharedRow) conflict(s *step, migrating []space.Column) error {
+func (r *sharedRow) conflict(s *step, migrating []columnrule.Column) error {
 	var problem string
 	switch {
 	case s.kind == stepRefused, s.keepsValue():
@@ -121,7 +122,7 @@ func (r *sharedRow) conflict(s *step, migrating []space.Column) error {
 }
 
 // changedColumn describes the first column that keeps an update or a delete from being written, or returns "".
-func (r *sharedRow) changedColumn(s *step, migrating []space.Column) string {
+func (r *sharedRow) changedColumn(s *step, migrating []columnrule.Column) string {
 	for i := range s.layout.columns {
 		c := &s.layout.columns[i]
 		if c.source != fromField || replaced(c, migrating) {
@@ -144,22 +145,22 @@ func (r *sharedRow) changedColumn(s *step, migrating []space.Column) string {
 }
 
 // replaced reports whether a migration has changed the values of a column. The sink refuses the steps that write it.
-func replaced(c *layoutColumn, migrating []space.Column) bool {
-	return slices.ContainsFunc(migrating, func(m space.Column) bool { return m.Field == c.field() && m.Rules&space.ColumnHeld != 0 }) &&
-		!slices.ContainsFunc(migrating, func(m space.Column) bool { return m.NewName == c.field() && m.Rules&space.ColumnForwarded != 0 })
+func replaced(c *layoutColumn, migrating []columnrule.Column) bool {
+	return slices.ContainsFunc(migrating, func(m columnrule.Column) bool { return m.Field == c.field() && m.Rules&columnrule.Held != 0 }) &&
+		!slices.ContainsFunc(migrating, func(m columnrule.Column) bool { return m.NewName == c.field() && m.Rules&columnrule.Forwarded != 0 })
 }
 
 // fieldOf returns the field of a column, under its former name if the value is from before a rename.
-func fieldOf(value []byte, c *layoutColumn, migrating []space.Column) []byte {
+func fieldOf(value []byte, c *layoutColumn, migrating []columnrule.Column) []byte {
 	field, found := msgp.Field(value, c.field())
-	if at := slices.IndexFunc(migrating, func(m space.Column) bool { return m.NewName == c.field() }); !found && at >= 0 {
+	if at := slices.IndexFunc(migrating, func(m columnrule.Column) bool { return m.NewName == c.field() }); !found && at >= 0 {
 		field, _ = msgp.Field(value, migrating[at].Field)
 	}
 	return field
 }
 
 // after returns the row that a step leaves, as far as its entry tells.
-func (r *sharedRow) after(s *step, migrating []space.Column) sharedRow {
+func (r *sharedRow) after(s *step, migrating []columnrule.Column) sharedRow {
 	next := *r
 	switch {
 	case s.keepsValue() && r.follows(s):

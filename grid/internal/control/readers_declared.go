@@ -13,6 +13,8 @@ import (
 const KindDeclared = "spacegrid.declared"
 
 // Declared reports whether the reader is a placeholder of KindDeclared.
+//
+// Deprecated: It is internal to the grid.
 func (r *Reader) Declared() bool { return r.Kind == KindDeclared }
 
 // declare adds or replaces a placeholder. It does nothing if the reader has been added.

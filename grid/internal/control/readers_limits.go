@@ -3,6 +3,7 @@ package control
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 const kindSetLimits commandKind = 99
@@ -15,7 +16,7 @@ type SetLimits struct {
 	Reader uint64
 	Limits space.Limits
 	// Columns, unless it is zero, is what the command replaces instead of the limits. That needs space.LevelTables.
-	Columns space.Columns
+	Columns columnrule.Table
 }
 
 func (*SetLimits) kind() commandKind { return kindSetLimits }
@@ -26,7 +27,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 		return refuse(CodeInvalid, "space %d does not belong to the reader", c.Space)
 	}
 	source := def.Source
-	if c.Columns == (space.Columns{}) {
+	if c.Columns == (columnrule.Table{}) {
 		source.Limits = c.Limits
 	} else {
 		source.Columns = c.Columns
@@ -41,7 +42,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Reply {
 	next := *def
 	next.Source = source
-	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || source.Columns != space.Columns{}) {
+	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || source.Columns != columnrule.Table{}) {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	d.setSource(def.ID, source)
@@ -51,7 +52,7 @@ func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Rep
 // allowsLimits refuses a command with limits below their level.
 func (s *State) allowsLimits(command Command) Reply {
 	set, limits := command.(*SetLimits)
-	if limits && set.Columns != (space.Columns{}) && s.Level < space.LevelTables {
+	if limits && set.Columns != (columnrule.Table{}) && s.Level < space.LevelTables {
 		reply := refuse(CodeLevel, "following the defaults of columns needs level %d, and the grid is at %d", space.LevelTables, s.Level)
 		reply.Version = s.Version
 		return reply

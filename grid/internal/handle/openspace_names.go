@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 )
@@ -84,13 +85,13 @@ func (h *Handle) storedName(ctx context.Context, def *space.Definition, f *gocod
 			Detail: fmt.Sprintf("space %q declares both %s and %s, so one cannot be the former name of the other: remove the option was, or one of the fields", def.Name, f.Was, f.Name),
 		}
 	}
-	stored, known := def.StoredField(f.Name, f.Was)
+	stored, known := declared.StoredField(def, f.Name, f.Was)
 	if known {
 		return stored, nil
 	}
 	spaces := h.Router.State().Spaces
 	if i := slices.IndexFunc(spaces, func(s space.Definition) bool { return s.DeadLetter == def.ID }); i >= 0 {
-		if stored, known = spaces[i].StoredField(f.Name, f.Was); known { // its entries come from there
+		if stored, known = declared.StoredField(&spaces[i], f.Name, f.Was); known { // its entries come from there
 			return stored, nil
 		}
 	}

@@ -24,13 +24,9 @@ func (n fieldNames) of(column string) string { return cmp.Or(n[column], column) 
 func (n fieldNames) ofAll(columns []string) []string { return declared.RenamedNames(columns, n.of) }
 
 func (n fieldNames) ofFields(fields []space.Field) []space.Field {
-	renames := space.Definition{}
-	for column, field := range n {
-		renames.Aliases = append(renames.Aliases, space.Alias{Name: column, Stored: field})
-	}
 	fields = slices.Clone(fields)
 	for i := range fields {
-		fields[i].Path = renames.StoredPath(fields[i].Path)
+		fields[i].Path = declared.RenamedPath(fields[i].Path, n.of)
 	}
 	return fields
 }
@@ -61,7 +57,7 @@ func namesOf[C any](db *database, table int, columns []C, name func(*C) string) 
 	for i := range columns {
 		names[i] = name(&columns[i])
 	}
-	return def.AliasedColumns(names)
+	return declared.AliasedColumns(def, names)
 }
 
 // storedRow returns a row with the stored names. Each row is judged by its own columns, since it may be from before a rename.
@@ -74,7 +70,7 @@ func (db *database) storedRow(table int, row source.Row) source.Row {
 	for name := range msgp.EachField(row.Value) {
 		columns = append(columns, string(name))
 	}
-	row.Value, row.Err = declared.Renamed(row.Value, def.AliasedColumns(columns))
+	row.Value, row.Err = declared.Renamed(row.Value, declared.AliasedColumns(def, columns))
 	return row
 }
 

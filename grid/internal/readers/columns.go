@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // maxRenamed limits the former names of columns that a space refuses. Beyond it, those of finished migrations are forgotten.
@@ -21,7 +21,7 @@ type columnsRecord struct {
 	Table source.OwnedTable `json:"table"`
 	// Reread names the fields that all entries have yet to get from their rows.
 	Reread []string `json:"reread,omitempty"`
-	// Stale, Held and Forwarded name the fields that have the space.ColumnRule of that name until then.
+	// Stale, Held and Forwarded name the fields that have the columnrule.Rules of that name until then.
 	Stale     []string `json:"stale,omitempty"`
 	Held      []string `json:"held,omitempty"`
 	Forwarded []string `json:"forwarded,omitempty"`
@@ -169,28 +169,28 @@ func (r *columnsRecord) finished() *columnsRecord {
 }
 
 // columns returns the rules for the space's definition. Without defaults it has only those of migrations.
-func (r *columnsRecord) columns(defaults bool) (list []space.Column) {
+func (r *columnsRecord) columns(defaults bool) (list []columnrule.Column) {
 	for i := range r.Table.Columns {
 		c := &r.Table.Columns[i]
-		x := space.Column{Field: c.Name, Rules: r.migrationRules(c.Name)}
+		x := columnrule.Column{Field: c.Name, Rules: r.migrationRules(c.Name)}
 		if defaults && computed(c) {
-			if x.Rules |= space.ColumnComputed; c.Drawn {
-				x.Rules |= space.ColumnDrawn
+			if x.Rules |= columnrule.Computed; c.Drawn {
+				x.Rules |= columnrule.Drawn
 			}
-			if x.Rules&space.ColumnStale == 0 { // a new entry must not set a stale field
+			if x.Rules&columnrule.Stale == 0 { // a new entry must not set a stale field
 				x.Default = c.Default
 			}
 		}
 		list = append(list, x)
 	}
 	for _, former := range slices.Sorted(maps.Keys(r.Renamed)) {
-		list = append(list, space.Column{Field: former, Rules: space.ColumnRenamed | r.migrationRules(former), NewName: r.Renamed[former]})
+		list = append(list, columnrule.Column{Field: former, Rules: columnrule.Renamed | r.migrationRules(former), NewName: r.Renamed[former]})
 	}
 	return list
 }
 
-func (r *columnsRecord) migrationRules(name string) (rules space.ColumnRule) {
-	for rule, names := range map[space.ColumnRule][]string{space.ColumnStale: r.Stale, space.ColumnHeld: r.Held, space.ColumnForwarded: r.Forwarded} {
+func (r *columnsRecord) migrationRules(name string) (rules columnrule.Rules) {
+	for rule, names := range map[columnrule.Rules][]string{columnrule.Stale: r.Stale, columnrule.Held: r.Held, columnrule.Forwarded: r.Forwarded} {
 		if slices.Contains(names, name) {
 			rules |= rule
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -224,7 +225,7 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 	var of []*namedState
 	for i := range states {
 		s := &states[i]
-		var patches []space.FieldPatch
+		var patches []columnrule.Patch
 		if s.exists && problemOf(&s.row) == nil {
 			patches, _ = (&rereadPolicy{all: true}).patches(s.entry.Value, s.row.Value, func(string) bool { return false })
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -135,7 +136,7 @@ func (o *ownedTables) step(ctx context.Context) {
 	o.progress.update(func(s *overview.Reader) {
 		for _, text := range differences {
 			if len(s.Differences) == 0 {
-				o.log.Warn("entries differ from their rows", "what", text)
+				o.log.Warn("the entries cannot be kept equal to their rows", "what", text)
 			}
 		}
 		s.RoundsDone, s.Differences = max(s.RoundsDone, done), differences
@@ -207,7 +208,7 @@ func (o *ownedTables) releaseSink(ctx context.Context) error {
 	spaces := o.router.State().Spaces
 	for i := range spaces {
 		if s := &spaces[i].Source; s.Number == o.reader.Number && s.Columns.Version() != 0 {
-			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: space.NewColumns(0, s.Columns.List())}); err != nil {
+			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: columnrule.NewTable(0, s.Columns.List())}); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -29,7 +30,7 @@ type ownedTable struct {
 	stored  space.Seq      // the version of its entry, or 0
 	version string         // of the catalog when it was last compared
 	// enforced is what every partition is known to have as Source.Columns, and tooLarge says that it lacks the defaults.
-	enforced space.Columns
+	enforced columnrule.Table
 	tooLarge bool
 
 	policy   *rereadPolicy // nil if it has to be made anew
@@ -191,9 +192,9 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 		return err
 	}
 	want := *def
-	want.Source.Columns = space.NewColumns(t.record.Table.Version, t.record.columns(true))
+	want.Source.Columns = columnrule.NewTable(t.record.Table.Version, t.record.columns(true))
 	if t.tooLarge = want.Validate() != nil; t.tooLarge {
-		want.Source.Columns = space.NewColumns(t.record.Table.Version, t.record.columns(false))
+		want.Source.Columns = columnrule.NewTable(t.record.Table.Version, t.record.columns(false))
 	}
 	if err := want.Validate(); err != nil {
 		return databaseError{fmt.Errorf("the sink waits, because the space has no room for the state of the columns (map fewer, or turn enforce off): %w", err)}
@@ -201,7 +202,7 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	if def.Source.Columns != want.Source.Columns {
-		t.enforced = space.Columns{}
+		t.enforced = columnrule.Table{}
 		if _, err := t.router.Control(ctx, &control.SetLimits{Space: def.ID, Reader: t.reader.Number, Columns: want.Source.Columns}); err != nil {
 			return err
 		}
@@ -281,7 +282,7 @@ func (t *ownedTable) recall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.stored = entries[0].Version; t.stored == 0 || def.Source.Columns == (space.Columns{}) { // the latter is from an earlier time with this reader
+	if t.stored = entries[0].Version; t.stored == 0 || def.Source.Columns == (columnrule.Table{}) { // the latter is from an earlier time with this reader
 		return nil
 	}
 	text, _, _ := msgp.ReadString(field(entries[0].Value, "record"))

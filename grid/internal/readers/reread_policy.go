@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -57,7 +57,7 @@ func (p *rereadPolicy) wants(value []byte) bool {
 
 // patches returns what makes an entry equal to its row, apart from the fields that have later changes. complete says
 // that none of those is stale or to be removed. An absent field equals NULL, unless it is awaited.
-func (p *rereadPolicy) patches(value, row []byte, later func(name string) bool) (patches []space.FieldPatch, complete bool) {
+func (p *rereadPolicy) patches(value, row []byte, later func(name string) bool) (patches []columnrule.Patch, complete bool) {
 	for encoded, column := range msgp.EachField(row) {
 		name := string(encoded)
 		old := field(value, name)
@@ -66,7 +66,7 @@ func (p *rereadPolicy) patches(value, row []byte, later func(name string) bool) 
 		case !awaited && !p.all && !slices.Contains(p.generated, name) && !slices.Contains(p.reread, name):
 		case old == nil && !awaited && msgp.KindOf(column) == msgp.Nil, old != nil && msgp.Compare(old, column) == 0, later(name):
 		default:
-			patches = append(patches, space.FieldPatch{Field: name, Old: old, New: column})
+			patches = append(patches, columnrule.Patch{Field: name, Old: old, New: column})
 		}
 	}
 	if slices.ContainsFunc(p.stale, later) || slices.ContainsFunc(p.removed, later) {
@@ -74,7 +74,7 @@ func (p *rereadPolicy) patches(value, row []byte, later func(name string) bool) 
 	}
 	for _, name := range p.removed {
 		if old := field(value, name); old != nil {
-			patches = append(patches, space.FieldPatch{Field: name, Old: old})
+			patches = append(patches, columnrule.Patch{Field: name, Old: old})
 		}
 	}
 	return patches, true

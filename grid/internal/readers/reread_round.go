@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // rereadKeys is how many keys one query reads again.
@@ -149,7 +150,7 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 		if k.absent = false; !changed {
 			k.created = 0
 		}
-		var patches []space.FieldPatch
+		var patches []columnrule.Patch
 		patches, v.complete = w.policyFor(k).patches(e.Value, row.Value, func(name string) bool { return k.changedAfter(v.watermark, name) })
 		if len(patches) == 0 {
 			w.settle(key, k, v.watermark, v.complete)

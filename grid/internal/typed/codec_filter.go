@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -186,7 +187,7 @@ func equalsAny(path []string, values [][]byte) (_ *predicate.Predicate, err erro
 	}
 	steps := make([]string, len(path))
 	for i, step := range path {
-		steps[i] = quoted(step)
+		steps[i] = declared.QuotedStep(step)
 	}
 	return predicate.In(strings.Join(steps, "."), members...)
 }
@@ -261,7 +262,7 @@ func (b *boundFilter) addField(name string, v any, binder constantBinder, zeros 
 			return err
 		}
 	}
-	if len(values) == 1 && !zeros.has(quoted(name), values[0]) {
+	if len(values) == 1 && !zeros.has(declared.QuotedStep(name), values[0]) {
 		if b.template, err = msgp.SetField(nil, b.template, name, values[0]); err != nil {
 			return unstorable(err, "")
 		}

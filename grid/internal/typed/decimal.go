@@ -104,7 +104,7 @@ func (c Condition) withDecimals(def *space.Definition) Condition {
 func (n combinedFilter) withDecimals(def *space.Definition) Filter {
 	given := n.template
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if _, ok := def.Decimal(quoted(name)); !ok || n.condition.err != nil {
+		if _, ok := def.Decimal(declared.QuotedStep(name)); !ok || n.condition.err != nil {
 			continue
 		}
 		a, err := gocodec.NewArgument(given[name])
@@ -137,7 +137,7 @@ func (m Mutation) forDecimal(def *space.Definition) (Mutation, bool) {
 
 // decimal reads the tag option decimal, whose argument is empty or precision:scale.
 func (x *layoutField) decimal(argument string) error {
-	f := space.Field{Path: strings.TrimSuffix(x.path, x.name) + quoted(x.name), Type: predicate.Decimal}
+	f := space.Field{Path: strings.TrimSuffix(x.path, x.name) + declared.QuotedStep(x.name), Type: predicate.Decimal}
 	if stored, form := gocodec.ForField(x.f).Stored(); stored != predicate.String || form != gocodec.Decimal && form != gocodec.Default {
 		return x.refuse("it is for a string, or a type whose MarshalText and UnmarshalText write and read numbers, and excludes the other forms",
 			"the option decimal does not apply to %s", x.f.Type)

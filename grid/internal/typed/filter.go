@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // Filter selects entries. It is a [Template], a condition from [Where], or both combined with
@@ -117,7 +118,7 @@ func Predicate(c Condition, bind func(*predicate.Predicate) (*predicate.Predicat
 // that needs no further binding, and its encoding.
 func Resolve(def *space.Definition, f Filter, fields []string) (Condition, []byte, error) {
 	for _, name := range fields {
-		step := quoted(name)
+		step := declared.QuotedStep(name)
 		declares := func(x space.Field) bool { return x.Path == step || strings.HasPrefix(x.Path, step+".") }
 		if len(def.Fields) > 0 && !slices.ContainsFunc(def.Fields, declares) {
 			return Condition{}, nil, &space.Error{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -173,7 +174,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 			continue
 		}
 		if inner == nil || depth == maxLayoutDepth || t.Implements(reflect.TypeFor[entryHolder]()) || strings.ContainsAny(name, `."`) {
-			l.addField(prefix+quoted(name), stored, form)
+			l.addField(prefix+declared.QuotedStep(name), stored, form)
 			continue
 		}
 		before := len(l.fields)
@@ -193,14 +194,6 @@ func (l *Layout) addField(path string, stored predicate.Type, form gocodec.Form)
 		stored = predicate.Any // filters also look for the bytes from before the field had the option
 	}
 	l.fields = append(l.fields, space.Field{Path: path, Type: stored})
-}
-
-// quoted writes a name as one step of a path.
-func quoted(name string) string {
-	if !strings.ContainsAny(name, `."`) {
-		return name
-	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
 // layoutField is a field whose options are being read.
@@ -256,7 +249,7 @@ func (x *layoutField) option(o string) error {
 		x.index.sorted = x.path
 		return nil
 	case "orzero":
-		x.l.zeros = append(x.l.zeros, zeroField{field: x, path: strings.TrimSuffix(x.path, x.name) + quoted(x.name)})
+		x.l.zeros = append(x.l.zeros, zeroField{field: x, path: strings.TrimSuffix(x.path, x.name) + declared.QuotedStep(x.name)})
 		return nil
 	case "decimal":
 		return x.decimal(argument)

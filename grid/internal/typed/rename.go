@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -109,15 +110,7 @@ func (l *Layout) StoredPath(path string) string {
 	if l == nil || l.names == nil {
 		return path
 	}
-	steps, err := predicate.SplitPath(path)
-	if err != nil {
-		return path
-	}
-	steps[0] = l.StoredName(steps[0])
-	for i := range steps {
-		steps[i] = quoted(steps[i])
-	}
-	return strings.Join(steps, ".")
+	return declared.RenamedPath(path, l.StoredName)
 }
 
 // StoredOrder is StoredPath for a path that may have a minus sign before it.

@@ -7,12 +7,13 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // sqlType reads the tag options uuid, timeofday and enum, whose argument is the labels.
 func (x *layoutField) sqlType(word, argument string) error {
-	f := space.Field{Path: strings.TrimSuffix(x.path, x.name) + quoted(x.name), Type: predicate.String, SQL: word}
+	f := space.Field{Path: strings.TrimSuffix(x.path, x.name) + declared.QuotedStep(x.name), Type: predicate.String, SQL: word}
 	if argument != "" || word == "enum" {
 		f.SQL += "(" + argument + ")"
 	}
@@ -41,7 +42,7 @@ func SQLType(def *space.Definition, steps []string) sqltype.Type {
 	}
 	path := make([]string, len(steps))
 	for i, step := range steps {
-		path[i] = quoted(step)
+		path[i] = declared.QuotedStep(step)
 	}
 	joined := strings.Join(path, ".")
 	if list, element := strings.CutSuffix(joined, ".0"); element && sqltype.Type(def.SQLType(list)).Kind() == sqltype.List {

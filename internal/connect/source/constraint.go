@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
@@ -89,7 +90,7 @@ func withStoredNames(spaces []space.Definition, tables []TableConstraints) []Tab
 	stored := func(at int) func(string) string {
 		var fields map[string]string
 		if at >= 0 {
-			fields = spaces[at].AliasedColumns(tables[at].Columns)
+			fields = declared.AliasedColumns(&spaces[at], tables[at].Columns)
 		}
 		return func(column string) string { return cmp.Or(fields[column], column) }
 	}
@@ -130,8 +131,8 @@ type fitting struct {
 func (f *fitting) add(i int, c *Constraint) string {
 	def, rule := &f.defs[i], *c.Rule
 	switch {
-	case slices.ContainsFunc(def.Source.Columns.List(), func(x space.Column) bool {
-		return x.Rules&space.ColumnStale != 0 && slices.Contains(c.Fields, x.Field)
+	case slices.ContainsFunc(def.Source.Columns.List(), func(x columnrule.Column) bool {
+		return x.Rules&columnrule.Stale != 0 && slices.Contains(c.Fields, x.Field)
 	}):
 		return "the entries are still getting one of its columns after a migration"
 	case rule.Kind <= space.ForeignKey && def.Lease > 0:
@@ -177,8 +178,8 @@ func (f *fitting) append(i int, c *space.Constraint) string {
 		next.Constraints[j].Number = math.MaxUint32
 	}
 	columns, _ := def.Source.Columns.GobEncode() // it does not fail
-	filler := space.Column{Field: strings.Repeat("_", max(len(columns), f.tables[i].DefaultsBytes)+migrationBytes), Rules: space.ColumnComputed}
-	next.Source = space.Source{Limits: def.Source.Limits, Columns: space.NewColumns(0, []space.Column{filler})}
+	filler := columnrule.Column{Field: strings.Repeat("_", max(len(columns), f.tables[i].DefaultsBytes)+migrationBytes), Rules: columnrule.Computed}
+	next.Source = space.Source{Limits: def.Source.Limits, Columns: columnrule.NewTable(0, []columnrule.Column{filler})}
 	if err := next.Validate(); err != nil {
 		return fmt.Sprintf("it does not fit into the definition (%v)", err)
 	}

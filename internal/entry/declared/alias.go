@@ -2,8 +2,10 @@ package declared
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
@@ -34,6 +36,60 @@ func resolveAliases(def *space.Definition, op *space.Op) error {
 		op.Value = value
 	}
 	return nil
+}
+
+// StoredField returns the name under which entries have a field that has been renamed from was, unless that is empty. If neither
+// the aliases nor the declared fields tell which name entries have, it returns was and false.
+func StoredField(def *space.Definition, name, was string) (stored string, known bool) {
+	if stored = def.StoredName(name); was == "" || stored != name {
+		return stored, true
+	}
+	if stored = def.StoredName(was); stored != was {
+		return stored, true
+	}
+	if def.Declares(was) {
+		return was, true
+	}
+	if def.Declares(name) || slices.ContainsFunc(def.Aliases, func(a space.Alias) bool { return a.Stored == name }) {
+		return name, true
+	}
+	return was, slices.ContainsFunc(def.Aliases, func(a space.Alias) bool { return a.Stored == was })
+}
+
+// AliasedColumns returns the stored names of those columns of a table that have an alias as their name, or nil. A column
+// keeps its name if another one stands for the same field.
+func AliasedColumns(def *space.Definition, columns []string) (fields map[string]string) {
+	for _, a := range def.Aliases {
+		rival := func(column string) bool { return column != a.Name && def.StoredName(column) == a.Stored }
+		if slices.Contains(columns, a.Name) && def.StoredName(a.Name) == a.Stored && !slices.ContainsFunc(columns, rival) {
+			if fields == nil {
+				fields = map[string]string{}
+			}
+			fields[a.Name] = a.Stored
+		}
+	}
+	return fields
+}
+
+// RenamedPath returns a path with another name for its first step. A malformed path is returned as it is.
+func RenamedPath(path string, rename func(name string) string) string {
+	steps, err := predicate.SplitPath(path)
+	if err != nil || rename(steps[0]) == steps[0] {
+		return path
+	}
+	steps[0] = rename(steps[0])
+	for i := range steps {
+		steps[i] = QuotedStep(steps[i])
+	}
+	return strings.Join(steps, ".")
+}
+
+// QuotedStep writes a name as one step of a path.
+func QuotedStep(name string) string {
+	if name != "" && !strings.ContainsAny(name, `."`) {
+		return name
+	}
+	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
 // Renamed returns a canonical map with other names for some of its fields. No new name may be an old one too.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
@@ -76,12 +77,12 @@ func Lost(from, to *Report, definition func(name string) *space.Definition) (pro
 
 // lacks describes what s lacks of a field of the earlier version.
 func (s *Space) lacks(def *space.Definition, old *Field) (problems []string) {
-	stored, _ := def.StoredField(old.Name, old.Was)
+	stored, _ := declared.StoredField(def, old.Name, old.Was)
 	var name string
 	var inner []string
 	for _, f := range s.Fields {
 		// If the space does not tell, the next version finds out which of the two names the entries have.
-		if same, known := def.StoredField(f.Name, f.Was); same == stored || !known && f.Name == stored {
+		if same, known := declared.StoredField(def, f.Name, f.Was); same == stored || !known && f.Name == stored {
 			name, inner = f.Name, append(inner, f.Inner...)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 // StoredField describes a top-level field of the entries that a struct is stored as.
@@ -86,7 +87,7 @@ func RemovedOf(t reflect.Type) (paths []string) {
 func StoredNames(fields []StoredField, def *space.Definition) (names map[string]string) {
 	for i := range fields {
 		f := &fields[i]
-		stored, _ := def.StoredField(f.Name, f.Was)
+		stored, _ := declared.StoredField(def, f.Name, f.Was)
 		if stored == f.Name && f.Was == "" {
 			continue
 		}

@@ -59,7 +59,7 @@ var restrictions = []restriction{
 	// The pure core.
 	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
-		"grid/space/...", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
+		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
 		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},
@@ -67,7 +67,7 @@ var restrictions = []restriction{
 	{pkg: "internal/encoding/structure/...", only: []string{"internal/encoding/msgp"}, stdOnly: true},
 	{pkg: "internal/encoding/msgp/...", stdOnly: true},
 	{pkg: "internal/sys/prefetch", stdOnly: true},
-	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec"}, stdOnly: true},
+	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec", "internal/encoding/columnrule"}, stdOnly: true},
 	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/..."}, stdOnly: true},
 	{pkg: "grid/internal/pending", only: []string{"grid/space"}, stdOnly: true},
 
