@@ -193,7 +193,8 @@ func (g *Grid) VerifyReader(ctx context.Context, name string) ([]ReaderCompariso
 	return all, err
 }
 
-// RemoveReader stops a reader. Its spaces keep their entries and become ordinary spaces. It blocks until
+// RemoveReader stops a reader. Its spaces keep their entries and become ordinary spaces, whose writes never reach
+// the tables. While a running unit declares them as tables, they refuse writes with ErrReadOnly. It blocks until
 // the tables that the grid owns have all earlier writes, and the database has dropped what the reader
 // created there. If ctx ends first, the removal goes on by itself. While the reader's sink has dead letters,
 // it returns ErrConflict and changes nothing. Letters that arise during the removal hold it up.

@@ -322,6 +322,8 @@ func (a *app) readerRemoveCommand() *cobra.Command {
 		Short: "Remove a reader; its spaces and tables keep their data",
 		Long: `Remove stops a reader, writes what the tables of the grid still lack, and drops the reader's
 replication slot and publication. The spaces keep their entries and become ordinary spaces.
+Later writes never reach the tables, so stop the writers first. The tables that a running unit
+declares refuse writes from the start of the removal.
 If the database is away, the removal goes on by itself when it returns. It is refused
 while the reader's sink has dead letters.
 

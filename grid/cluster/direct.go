@@ -115,7 +115,7 @@ func (d *directAccess) enter(g GroupID) bool {
 
 // restrictsWrites reports whether writes must pass the gates of write.go, because one may hold them back or refuse them.
 func (h *groupReplica) restrictsWrites() bool {
-	return h.backpressure.Load() != nil || h.n.capacity.Short()
+	return h.backpressure.Load() != nil || h.n.capacity.Short() || h.n.tableRefusals() != nil
 }
 
 // singleVoter reports whether the control state gives the group exactly one replica.

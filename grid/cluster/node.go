@@ -66,6 +66,7 @@ type localNode struct {
 
 	security memberSecurity
 	clocks   partitionClocks
+	tables   disconnectedTables
 
 	feeds        memberFeeds
 	order        commitOrder

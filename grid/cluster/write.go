@@ -213,7 +213,7 @@ type checkedWrite struct {
 // proposes: a follower applies whatever is committed, so replicas stay equal whatever their limits are. The last
 // gate, that of a sealed site, is in commit, because it must also stop what has waited for a lock.
 var gates = [...]func(context.Context, *groupReplica, checkedWrite) error{
-	memoryAndDiskGate, sinkBacklogGate, readerGate, evictionGate, archiveGate,
+	memoryAndDiskGate, sinkBacklogGate, readerGate, tableGate, evictionGate, archiveGate,
 }
 
 func (h *groupReplica) admit(ctx context.Context, w checkedWrite) error {

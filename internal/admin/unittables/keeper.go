@@ -84,12 +84,31 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		now := engine.Router(k.g).State().Version
 		all, err := k.instances(ctx)
+		if err == nil {
+			k.noteDeclared(all)
+		}
 		waits := slices.ContainsFunc(all, func(x instance) bool { return !x.Admitted && x.worker })
 		if err != nil || !waits && now == version && reflect.DeepEqual(all, seen) && time.Since(compared) < min(compareEvery, k.config.KeepUnused) {
 			continue
 		}
 		seen, version, compared = all, now, time.Now()
 		k.reconcileAll(ctx, all)
+	}
+}
+
+// noteDeclared tells the member which spaces are tables, so that it refuses their writes if the reader is removed.
+func (k *Keeper) noteDeclared(all []instance) {
+	declared := overview.DeclaredTables{}
+	for i := range all {
+		for j := 0; all[i].Admitted && j < len(all[i].Tables); j++ {
+			declared[all[i].Tables[j].Space] = all[i].Name
+		}
+	}
+	tables := &k.g.Node().Monitor().Tables
+	if known := tables.Load(); len(declared) == 0 {
+		tables.Store(nil)
+	} else if known == nil || !maps.Equal(*known, declared) {
+		tables.Store(&declared)
 	}
 }
 

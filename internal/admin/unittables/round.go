@@ -117,7 +117,7 @@ func (r *round) judge(x *instance) (problems []string, err error) {
 		}
 		switch reader := readerOf(r.g, t.Space); {
 		case x.Admitted && reader == "":
-			problems = append(problems, fmt.Sprintf("space %s is no longer connected to table %s, since its reader has been removed; drop the space and restart the unit", t.Space, t.Table))
+			problems = append(problems, fmt.Sprintf("space %s is no longer connected to table %s, since its reader has been removed, so it refuses writes; drop the space and restart the unit", t.Space, t.Table))
 		case reader != "" && reader != r.unit && t.writes():
 			problems = append(problems, fmt.Sprintf("space %s belongs to reader %s, and the tables that a unit writes share its reader %s; "+
 				"declare it as DatabaseOwns, or take it out of that reader and drop the space", t.Space, reader, r.unit))

@@ -1,6 +1,11 @@
 package overview
 
-import "fmt"
+import (
+	"fmt"
+)
+
+// DeclaredTables maps each space that a running unit declares as a table to the name of such a unit. It is immutable.
+type DeclaredTables map[string]string
 
 // Misfit says that the structs of a running unit no longer fit its tables.
 type Misfit struct {
@@ -24,7 +29,7 @@ func tableMisfit(v *View, raise func(Alarm)) {
 			if m.More > 0 {
 				says += fmt.Sprintf(" The members' logs have %s.", some(uint64(m.More), "further problem"))
 			}
-			raise((&Unit{Name: m.Unit}).alarm(v, says, "Undo the migration, or update the unit. Then check:"))
+			raise((&Unit{Name: m.Unit}).alarm(v, says, "Follow that advice, or undo the migration that has caused it. Then check:"))
 		}
 	}
 }

@@ -46,6 +46,8 @@ type Monitor struct {
 	Ages           Ages
 	// Expired counts the keys of databases that have expired on this member's replicas, up to the last Sample.
 	Expired atomic.Int64
+	// Tables is nil unless the member has a database and a running unit declares tables.
+	Tables atomic.Pointer[DeclaredTables]
 
 	source  Source
 	life    uint64

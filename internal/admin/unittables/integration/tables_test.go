@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -226,6 +227,44 @@ func TestAUnitSellsWithAndWithoutItsDatabase(t *testing.T) {
 	if got := s.sql("SELECT string_agg(buyer || qty, ' ' ORDER BY buyer) FROM orders JOIN order_lines ON order_id = id"); got != "anna2 bob3 cem4" {
 		t.Errorf("the tables have %q", got)
 	}
+}
+
+// Once the removal of its reader has begun, a running unit acknowledges no write that its tables do not get. When the unit
+// has stopped, the spaces are ordinary ones.
+func TestTablesRefuseWritesWithoutTheirReader(t *testing.T) {
+	t.Parallel()
+	s, shop, ctx := newSite(t, shared.Server(t)), newShop(), t.Context()
+	g := s.open()
+	must(t, shop.Deploy(ctx, g))
+	s.await("the member knows the tables", func() bool { return g.Node().Monitor().Tables.Load() != nil })
+	must(t, shop.sell(ctx, "bob", 1))
+	removed := make(chan error, 1)
+	go func() { removed <- g.RemoveReader(ctx, "shop", false) }()
+	orders, err := 2, error(nil)
+	for ; err == nil && len(removed) == 0; orders++ {
+		err = shop.sell(ctx, "cem", 1)
+	}
+	if err != nil {
+		orders--
+	}
+	must(t, <-removed)
+	if got := s.sql("SELECT count(*) FROM orders"); got != strconv.Itoa(orders) {
+		t.Errorf("the table has %s of %d acknowledged orders; the last sale: %v", got, orders, err)
+	}
+	_, errWrite := shop.orders.Write(ctx, order{ID: 7, Buyer: "dee"})
+	_, errDelete := shop.orders.Delete(ctx, 1)
+	for what, err := range map[string]error{"a sale": shop.sell(ctx, "dee", 1), "a write": errWrite, "a delete": errDelete} {
+		if !errors.Is(err, grid.ErrReadOnly) || !strings.Contains(err.Error(), `unit "shop" declares`) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	_, err = shop.orders.Read(ctx, 1)
+	must(t, err)
+	shop.Drain()
+	s.await("the space is an ordinary one", func() bool {
+		_, err := shop.orders.Write(ctx, order{ID: 7, Buyer: "dee"})
+		return err == nil
+	})
 }
 
 // A deployment lists all problems and creates nothing. One whose database is away waits, and no space is taken for empty.
