@@ -117,5 +117,5 @@ func recordsError(err error) error {
 	if err == nil || sqlState(err) == undefinedTable {
 		return nil
 	}
-	return fmt.Errorf("use the sink's records of shared tables: %w", err)
+	return fmt.Errorf("the sink's records of shared tables are not available: %w", err)
 }

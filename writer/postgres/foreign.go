@@ -168,10 +168,15 @@ type otherHistoryError struct {
 	sink     string
 	rows     int64 // outside existing tables
 	existing bool  // the sink has such tables
+	ofReader bool
 	cause    *datapump.ForeignError
 }
 
 func (e *otherHistoryError) Error() string {
+	if e.ofReader {
+		return fmt.Sprintf("postgres: the tables were last written by another grid, or by this one before it lost changes; nothing is written yet "+
+			"(the reader takes them over when it loads them; if this lasts, see spacegrid reader status %s)", e.sink)
+	}
 	if e.existing && e.rows == 0 {
 		return fmt.Sprintf("postgres: the tables were written from another history: by another grid, or by this one before it lost changes; nothing is written "+
 			"(load the rows into the grid: spacegrid import SPACE --from env:DSN --table TABLE ; then let this grid take over: spacegrid pump resync %s --yes)", e.sink)
@@ -195,5 +200,5 @@ func (s *session) otherHistory(f *datapump.Fence, m *mark) error {
 		return cause // which is what matters; the count may time out
 	}
 	existing := slices.ContainsFunc(s.w.cfg.Mappings, func(m Mapping) bool { return m.Existing })
-	return &otherHistoryError{sink: s.w.cfg.Name, rows: rows, existing: existing, cause: cause}
+	return &otherHistoryError{sink: s.w.cfg.Name, rows: rows, existing: existing, ofReader: s.w.cfg.Where != nil, cause: cause}
 }

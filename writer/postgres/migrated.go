@@ -66,7 +66,9 @@ func (o *orderedSession) encodeMigrated(s *step, inserts bool) (*rowValues, erro
 	if why != nil {
 		return nil, why
 	}
-	o.noteUnmapped(current)
+	if !o.migrationOf(s).misnamed { // otherwise the session starts over, with a layout that has the field
+		o.noteUnmapped(current)
+	}
 	row.step, s.unmapped = s, current.unmapped
 	for _, c := range columns { // an outdated value must not come along with a whole row
 		at := slices.IndexFunc(s.layout.columns, func(x layoutColumn) bool { return x.field() == c.Field })
