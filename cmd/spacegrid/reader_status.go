@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -150,10 +149,10 @@ func (a *app) showReaderConstraints(s *grid.ReaderStatus) error {
 // readerAdvice returns what an operator should know of a reader.
 func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 	if s.Trouble != "" {
-		lines = append(lines, "it waits, and is retried: "+strings.ReplaceAll(s.Trouble, "\n", "; "))
+		lines = append(lines, "it waits, and is retried: "+s.Trouble)
 	}
 	if s.LookupTrouble != "" {
-		lines = append(lines, "keys that are not in memory are unavailable: "+strings.ReplaceAll(s.LookupTrouble, "\n", "; "))
+		lines = append(lines, "keys that are not in memory are unavailable: "+s.LookupTrouble)
 	}
 	if s.Reloaded != "" {
 		lines = append(lines, "its tables had to be loaded again: "+s.Reloaded)
@@ -167,5 +166,9 @@ func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 				t.Table, t.Rejected, rejected.Queue(t.Space).Name))
 		}
 	}
-	return slices.Concat(lines, s.Differences, s.Warnings)
+	lines = slices.Concat(lines, s.Differences, s.Warnings)
+	for i := range lines {
+		lines[i] = overview.OneLine(lines[i])
+	}
+	return lines
 }

@@ -152,7 +152,7 @@ func (s *alarms) judge(v *View) (begun, ended []Alarm) {
 		k.find(v, func(a Alarm) {
 			at := place{k.Name, a.Where}
 			since[at] = cmp.Or(s.since[at], v.At)
-			a.Name, a.Grave, a.Since = k.Name, k.Grave, since[at]
+			a.Name, a.Grave, a.Since, a.Says = k.Name, k.Grave, since[at], OneLine(a.Says)
 			v.remindOfLogin(&a)
 			switch {
 			case has(s.raised, at):
@@ -175,4 +175,9 @@ func (s *alarms) judge(v *View) (begun, ended []Alarm) {
 
 func has(list []Alarm, at place) bool {
 	return slices.ContainsFunc(list, func(a Alarm) bool { return place{a.Name, a.Where} == at })
+}
+
+// OneLine joins the lines of a message, such as the error of a driver that has tried several addresses.
+func OneLine(message string) string {
+	return strings.NewReplacer(":\n\t", ": ", "\n\t", "; ", "\n", "; ").Replace(message)
 }

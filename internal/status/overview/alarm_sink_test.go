@@ -27,3 +27,10 @@ func TestDifferencesOfReaders(t *testing.T) {
 		t.Errorf("%+v", a)
 	}
 }
+
+// A driver's error of several lines fits into the line of an alarm.
+func TestOneLine(t *testing.T) {
+	if got := OneLine("failed to connect:\n\ta: refused\n\tb: refused\nagain"); got != "failed to connect: a: refused; b: refused; again" {
+		t.Error(got)
+	}
+}
