@@ -29,7 +29,7 @@ func newTrolleys() *processingunit.Unit {
 		if err := trolleys.In(tx).Write(t); err != nil {
 			return false, err
 		}
-		return true, abandon.Set(tx, t.User, time.Now().Add(30*time.Minute), Trolley{User: t.User})
+		return true, abandon.Set(tx, t.User, u.Grid().Wall().Add(30*time.Minute), Trolley{User: t.User})
 	})
 	DropTrolley.Handle(u, func(_ context.Context, tx *grid.Tx, t Trolley) (bool, error) {
 		if _, err := abandon.Cancel(tx, t.User); err != nil { // for a call by the user

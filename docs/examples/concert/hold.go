@@ -39,7 +39,7 @@ func (s *sale) hold(_ context.Context, tx *grid.Tx, h hold) (Order, error) {
 	if err := s.Orders.In(tx).Insert(&o); err != nil {
 		return Order{}, err
 	}
-	return o, s.expiry.Set(tx, o.ID, time.Now().Add(holdTime), o)
+	return o, s.expiry.Set(tx, o.ID, s.unit.Grid().Wall().Add(holdTime), o)
 }
 
 func (s *sale) expire(_ context.Context, tx *grid.Tx, o Order) (bool, error) {

@@ -15,6 +15,7 @@ var (
 
 type sale struct {
 	*tables
+	unit     *processingunit.Unit
 	payments *grid.Space[payment]
 	expiry   *processingunit.Timers[Order]
 	room     *processingunit.Room
@@ -23,6 +24,7 @@ type sale struct {
 func addSale(u *processingunit.Unit, t *tables) {
 	s := &sale{
 		tables:   t,
+		unit:     u,
 		payments: processingunit.Space[payment](u, "payments"),
 		expiry:   processingunit.Timer(u, expireHold),
 		room:     processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{Routes: []string{"POST /holds"}}),

@@ -26,9 +26,11 @@ func TestASeatHasOneHolder(t *testing.T) {
 			}
 		}
 		try("ann@example.com", nil)
-		c.Kill(c.Leader("stalls:1"))
+		c.Kill(c.Leader("stalls:1")) // the member that leads this seat's key
 		try("bob@example.com", grid.ErrDuplicate)
 		c.Advance(holdTime)
 		try("bob@example.com", nil)
+		c.Advance(holdTime / 2)
+		try("cat@example.com", grid.ErrDuplicate)
 	})
 }
