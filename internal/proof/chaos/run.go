@@ -35,8 +35,9 @@ const (
 	finishTime = 2 * time.Minute
 	// strikeTime bounds one injection or healing.
 	strikeTime = 90 * time.Second
-	// strikesTime bounds a run that goes by the number of its faults, for each.
-	strikesTime = 20 * time.Second
+	// strikesTime bounds a run that goes by the number of its faults, for each. A fault that damages an sstable has to
+	// wait until the load has made one, which takes a member with an empty disk about 25 s on a busy machine.
+	strikesTime = time.Minute
 	// resizePause is added to each pause of a run that resizes, because no data moves until all members are back.
 	resizePause = 3 * time.Second
 )
