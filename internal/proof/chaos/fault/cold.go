@@ -3,6 +3,7 @@ package fault
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 
@@ -28,6 +29,11 @@ func (f cold) Strike(ctx context.Context, l *lab.Lab, r *rand.Rand) (Injury, err
 		members, err := everyone.hold(ctx, j, l, r)
 		if err != nil {
 			return err
+		}
+		for _, m := range members {
+			if _, err := os.Stat(m.LogDir()); errors.Is(err, os.ErrNotExist) { // it has only just been started after the last such fault
+				return fmt.Errorf("%w: the log of member %s", ErrNoFile, m.Name())
+			}
 		}
 		j.start(members...)
 		// A member that does not end well may owe its store something: its log stays.
