@@ -19,6 +19,9 @@ import (
 const (
 	// claimWait is how long a holder waits for something to claim.
 	claimWait = 500 * time.Millisecond
+	// claimsPerLane is how many errands in a row a holder claims from one lane. It waits in every empty lane, so with
+	// one errand for each visit the last lanes would empty at only six a second.
+	claimsPerLane = 8
 	// workMax bounds the work on one claim, and nackDelay how long what is given
 	// back rests.
 	workMax   = 20 * time.Millisecond
@@ -100,14 +103,22 @@ func holdClaims(ctx context.Context, a *cli.App, history string, hands int) (err
 	var all sync.WaitGroup
 	for i := range hands {
 		all.Go(func() {
+			lane, inLane := i, 0
 			for n := i; ctx.Err() == nil; n++ {
 				select {
 				case <-stop:
 					return
 				default:
 				}
-				if err := h.one(ctx, n); err != nil {
+				c, err := h.claim(ctx, lane)
+				if c != nil && err == nil {
+					err = h.work(ctx, c, n)
+				}
+				if err != nil {
 					fail(err)
+				}
+				if inLane++; c == nil || inLane == claimsPerLane {
+					lane, inLane = lane+1, 0
 				}
 			}
 		})
@@ -128,12 +139,8 @@ type heldErrand struct {
 	line  holderLine
 }
 
-// one claims an errand if there is one, works on it and ends the claim somehow.
-func (h *holder) one(ctx context.Context, n int) error {
-	c, err := h.claim(ctx, n)
-	if err != nil || c == nil {
-		return err
-	}
+// work works on an errand, and ends its claim somehow.
+func (h *holder) work(ctx context.Context, c *heldErrand, n int) error {
 	dice := rand.IntN(100)
 	switch n { // what is rare has happened in a short run too
 	case 0:
@@ -168,11 +175,11 @@ func (h *holder) one(ctx context.Context, n int) error {
 }
 
 // claim claims the next errand of a lane; nil if there is none.
-func (h *holder) claim(ctx context.Context, n int) (*heldErrand, error) {
+func (h *holder) claim(ctx context.Context, lane int) (*heldErrand, error) {
 	request, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	line := holderLine{Do: doClaim, Asked: time.Now().UnixNano(), Outcome: check.Done}
-	held, err := h.space.ClaimMatch(request, grid.Template{"lane": errandLane(n)}, grid.ClaimOptions{Wait: claimWait})
+	held, err := h.space.ClaimMatch(request, grid.Template{"lane": errandLane(lane)}, grid.ClaimOptions{Wait: claimWait})
 	if err != nil {
 		// A claim without an answer lapses by itself: nobody can end it.
 		_, err = outcomeOf(err)
