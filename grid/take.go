@@ -47,7 +47,8 @@ func (g *Grid) Take(ctx context.Context, spaceName string, key any, o TakeOption
 // With TakeOptions.Wait it blocks until a match is written. Each partition serves its waiters in
 // FIFO order, and later callers do not overtake them. Unless the routing field selects the
 // partition, a wait costs two commands in every partition, and the waiter moves to the back of the
-// queue every minute.
+// queue every minute. A waiter whose caller has died takes nothing, but other takes may not find the
+// entry that it was offered for about two seconds, or for five more if it waited in every partition.
 //
 // An entry is taken at most once, and the response survives the loss of a connection or a leader.
 // But a taken entry is lost if your process dies, so use [Grid.ClaimMatch] for work that must be

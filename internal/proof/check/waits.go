@@ -25,6 +25,9 @@ type Miss struct {
 	Wait int64
 }
 
+// lastChance returns the time before which an entry has to be there for the take to find it.
+func (m Miss) lastChance(bound int64) int64 { return max(m.Call, m.Call+m.Wait-bound) }
+
 // WaitVerdict counts what takes have missed.
 type WaitVerdict struct {
 	Misses     int // takes that found nothing
@@ -56,7 +59,7 @@ func Waits(stays []Stay, misses []Miss, bound int64) WaitVerdict {
 		}
 	}
 	for _, m := range misses {
-		before := max(m.Call, m.Call+m.Wait-bound)
+		before := m.lastChance(bound)
 		of := by[m.Kind]
 		n := sort.Search(len(of), func(i int) bool { return of[i].From >= before })
 		if n == 0 {

@@ -30,3 +30,29 @@ func TestWaits(t *testing.T) {
 		}
 	}
 }
+
+// A dead waiter explains one missed entry of its kind, and only for a while.
+func TestWithoutHeld(t *testing.T) {
+	a, b := Stay{Key: "a", Kind: "k", From: 100, Until: 900}, Stay{Key: "b", Kind: "k", From: 105, Until: 900}
+	dead, soon := Miss{Kind: "k", Call: 10, Return: 20}, Miss{Kind: "k", Call: 110, Return: 120}
+	for name, c := range map[string]struct {
+		miss        Miss
+		stays       []Stay
+		abandoned   []Miss
+		unexplained int
+	}{
+		"no dead waiter":             {soon, []Stay{a}, nil, 1},
+		"one for the entry":          {soon, []Stay{a}, []Miss{dead}, 0},
+		"one for two entries":        {soon, []Stay{a, b}, []Miss{dead}, 1},
+		"one for each":               {soon, []Stay{a, b}, []Miss{dead, dead}, 0},
+		"one of another kind":        {soon, []Stay{a}, []Miss{{Kind: "l", Call: 10, Return: 20}}, 1},
+		"one that came after it":     {soon, []Stay{a}, []Miss{{Kind: "k", Call: 101, Return: 109}}, 1},
+		"held for too long":          {Miss{Kind: "k", Call: 151, Return: 160}, []Stay{a}, []Miss{dead}, 1},
+		"held during an outage":      {Miss{Kind: "k", Call: 510, Return: 520}, []Stay{a}, []Miss{dead, {Kind: "l", Call: 400, Return: 500}}, 0},
+		"a wait that outlasts holds": {Miss{Kind: "k", Call: 110, Return: 220, Wait: 100}, []Stay{a}, []Miss{dead}, 1},
+	} {
+		if got := WithoutHeld([]Miss{c.miss, c.miss}, c.stays, c.abandoned, 50, 10); len(got) != 2*c.unexplained {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -24,6 +24,9 @@ const (
 	// wakeTime is how long before the end of a wait an entry has to be there for
 	// the wait to be in the wrong: no clock is exact.
 	wakeTime = 250 * time.Millisecond
+	// holdTime is how long an entry may be held for a waiter whose caller has gone: the two seconds
+	// of docs/internals/matching.md, and one for a busy machine.
+	holdTime = 3 * time.Second
 )
 
 // Queue is writes of entries that are taken by their kind, at once or by a take that
@@ -235,7 +238,7 @@ func takesOf(h *History, name string, v *Verdict) (all *check.TakeHistory, left 
 // partitions for a moment, and another take may then find nothing.
 func waitsOf(h *History) check.WaitVerdict {
 	stays := map[string]*check.Stay{}
-	var misses []check.Miss
+	var misses, abandoned []check.Miss
 	var all []check.Stay
 	for op := range h.of("put") {
 		if op.Key == routedQueue && op.Outcome == check.Done {
@@ -243,6 +246,9 @@ func waitsOf(h *History) check.WaitVerdict {
 		}
 	}
 	for op := range h.of("take", "wait", "left") {
+		if op.Key == routedQueue && op.Kind == "wait" && op.Outcome == check.Unknown {
+			abandoned = append(abandoned, check.Miss{Kind: op.Expect, Call: op.Call, Return: op.Return})
+		}
 		if op.Key != routedQueue || op.Outcome != check.Done {
 			continue
 		}
@@ -258,5 +264,9 @@ func waitsOf(h *History) check.WaitVerdict {
 	for _, s := range stays {
 		all = append(all, *s)
 	}
-	return check.Waits(all, misses, wakeTime.Nanoseconds())
+	v := check.Waits(all, misses, wakeTime.Nanoseconds())
+	if v.Missed == 0 {
+		return v
+	}
+	return check.Waits(all, check.WithoutHeld(misses, all, abandoned, holdTime.Nanoseconds(), wakeTime.Nanoseconds()), wakeTime.Nanoseconds())
 }
