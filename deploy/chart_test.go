@@ -22,8 +22,8 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
-	"github.com/spacegrid/spacegrid/processingunit"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
+	"github.com/spacegrid/spacegrid/processingunit"
 )
 
 var (
