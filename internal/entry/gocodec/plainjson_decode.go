@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,8 +23,6 @@ const maxNumberBytes = 1 << 10
 
 // longIntegerDigits is the length of 2^64.
 const longIntegerDigits = 20
-
-var hugeExponent = regexp.MustCompile(`[eEpP][+-]?[0_]*[1-9][0-9_]{3}`)
 
 // InputError says why plain JSON does not fit a Go type, in words for its sender.
 type InputError struct {
@@ -195,10 +192,26 @@ func (p *Plan) checkNumber(value []byte) *fieldFailure {
 	case msgp.KindOf(value) == msgp.Int:
 	case err != nil, bytes.ContainsFunc(text, unicode.IsControl):
 		return p.misfit(value, nil)
-	case len(text) > maxNumberBytes, bytes.ContainsAny(text, "eEpP") && hugeExponent.Match(text):
+	case len(text) > maxNumberBytes, hasHugeExponent(text):
 		return &fieldFailure{code: space.CodeRange, detail: fmt.Sprintf("a number has at most %d characters, and an exponent below 1000", maxNumberBytes)}
 	}
 	return nil
+}
+
+// hasHugeExponent reports whether any exponent in the text of a number has four digits or more. It uses no regular
+// expression, because every client program would then link that package.
+func hasHugeExponent(text []byte) bool {
+	for {
+		at := bytes.IndexAny(text, "eEpP")
+		if at < 0 {
+			return false
+		}
+		text = text[at+1:]
+		digits := bytes.TrimLeft(text, "+-0_")
+		if len(digits)-len(bytes.TrimLeft(digits, "0123456789_")) > 3 {
+			return true
+		}
+	}
 }
 
 func (p *Plan) fromPlainList(dst, list []byte) (_ []byte, failed *fieldFailure) {

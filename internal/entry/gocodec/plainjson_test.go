@@ -78,6 +78,7 @@ func TestPlainJSONNamesTheField(t *testing.T) {
 		`{"inner":{"prise":1}}`:                               "inner",
 		`{"inner":[]}`:                                        "inner",
 		`{"price":1e999999999}`:                               "price",
+		`{"price":"1E+001000"}`:                               "price",
 		`{"maybe":"1e-999999999"}`:                            "maybe",
 		`{"ratio":"0x1p9999999"}`:                             "ratio",
 		`{"binary":[{"$bytes":"f////wIB"}]}`:                  "binary.0",
