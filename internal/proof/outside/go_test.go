@@ -12,9 +12,6 @@ import (
 	"testing"
 )
 
-// lightClientBytes is a third of what a program weighs that calls grid.Dial.
-const lightClientBytes = 9_000_000
-
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
 	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w*)\n(.*?\n)```")
@@ -77,22 +74,26 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 		export SPACEGRID_ADDR=127.0.0.1:7402
 		spacegrid space create seats --key id
 		set +ex; exec 2>&1 # the page shows an error
-`+"```\n"+version.ReplaceAllString(page, " … {"))
+`+"```\n"+version.ReplaceAllString(page, " … {")+
+		"\n```sh\ntest $? = 5\n```\n") // the status of that error
 }
 
 // checkLightClient checks that a client program in the module in dir links nothing of a member, has no
-// C code outside the standard library, and is small with its symbols and debug information.
+// C code outside the standard library, and has at most a third of the size of a program that calls grid.Dial,
+// with symbols and debug information.
 func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
-	m.run(t, dir, `cp -r "$CHECKOUT/internal/proof/outside/testdata/buy" .`)
+	m.run(t, dir, `cp -r "$CHECKOUT/internal/proof/outside/testdata/"{buy,dial} .`)
 	deps := m.run(t, dir, `CGO_ENABLED=1 go list -deps -f '{{if not .Standard}}{{.ImportPath}} cgo={{len .CgoFiles}}{{end}}' ./buy`)
 	if heavy := regexp.MustCompile(`.*(pebble|raft|memberlist|grid/internal/replica|grid/cluster |cgo=[^0]).*`).FindAllString(deps, -1); heavy != nil {
 		t.Errorf("the light client links %q", heavy)
 	}
-	m.run(t, dir, `GOFLAGS=-trimpath go build -o bin/ ./buy`)
-	program, err := os.Stat(filepath.Join(dir, "bin", "buy"))
+	m.run(t, dir, `GOFLAGS=-trimpath go build -o bin/ ./buy ./dial`)
+	light, err := os.Stat(filepath.Join(dir, "bin", "buy"))
 	must(t, err)
-	if t.Logf("the client program has %d bytes", program.Size()); program.Size() > lightClientBytes {
-		t.Errorf("that is more than %d", lightClientBytes)
+	full, err := os.Stat(filepath.Join(dir, "bin", "dial"))
+	must(t, err)
+	if t.Logf("the client program has %d bytes, and one with package grid %d", light.Size(), full.Size()); 3*light.Size() > full.Size() {
+		t.Error("that is more than a third")
 	}
 }
