@@ -1,5 +1,5 @@
 // Package client is the Go API of Spacegrid for programs that only connect to a grid. Unlike package
-// grid, it links neither raft nor a storage engine, so programs are a third of the size.
+// grid, it links neither raft nor a storage engine, so programs are less than half the size.
 //
 //	g, err := client.Dial(ctx, "127.0.0.1:7381")
 //	if err != nil { … }

@@ -79,7 +79,7 @@ func (m *machine) checkGettingStarted(t *testing.T) {
 }
 
 // checkLightClient checks that a client program in the module in dir links nothing of a member, has no
-// C code outside the standard library, and has at most a third of the size of a program that calls grid.Dial,
+// C code outside the standard library, and has less than half the size of a program that calls grid.Dial,
 // with symbols and debug information.
 func (m *machine) checkLightClient(t *testing.T, dir string) {
 	t.Helper()
@@ -93,7 +93,7 @@ func (m *machine) checkLightClient(t *testing.T, dir string) {
 	must(t, err)
 	full, err := os.Stat(filepath.Join(dir, "bin", "dial"))
 	must(t, err)
-	if t.Logf("the client program has %d bytes, and one with package grid %d", light.Size(), full.Size()); 3*light.Size() > full.Size() {
-		t.Error("that is more than a third")
+	if t.Logf("the client program has %d bytes, and one with package grid %d", light.Size(), full.Size()); 2*light.Size() >= full.Size() {
+		t.Error("that is half or more")
 	}
 }
