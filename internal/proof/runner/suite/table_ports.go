@@ -20,10 +20,12 @@ func connectors() []Suite {
 	return []Suite{
 		{
 			Name: "write-behind", About: "100,000 drawn transactions through the grid and as SQL, with faults; all tables must be equal",
-			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 14 * minute, Builds: binary,
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 25 * minute, Builds: binary,
 			steps: runs(proof(readers, "AsIfItHadRun|HalfATransfer|ChangesOver",
 				uncached+`-oracle.transactions=100000 -oracle.sums=10000 -oracle.pause=12s -oracle.released="$(scripts/released 427538a1)"`)),
-			parts: cutAll(byTest(7*minute, "TestDatabaseEndsAsIfItHadRunTheTransactions")),
+			parts: cutAll(
+				each([]string{"3", "5"}, "members-@", 9*minute, "ARGS=-run '^TestDatabaseEndsAsIfItHadRunTheTransactions$/^members=@'"),
+				[]Part{part("others", 7*minute, "ARGS=-skip '^TestDatabaseEndsAsIfItHadRunTheTransactions$'")}),
 		},
 		{
 			Name: "tables", About: "100,000 transactions on 200 drawn schemas, with migrations and faults; entries and rows never differ in silence",
