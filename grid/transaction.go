@@ -259,6 +259,9 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 	}
 	written := Entry{Key: x.entry.Key, Value: e.Value, Kind: e.Kind}
 	if def != nil {
+		if def, err = tx.withCurrentDefaults(def, func() bool { return x.dropsOwnField(def, e.Value) }); err != nil {
+			return err
+		}
 		written.Value = x.completedWrite(def, e.Value)
 	}
 	if def != nil && x.incomplete == nil { // otherwise the partition checks the completed value

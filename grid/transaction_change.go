@@ -53,7 +53,8 @@ func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, r
 	case !space.MatchesBoth(nil, op.Predicate, e.Kind, e.Value):
 		return Entry{}, ErrUnmet
 	}
-	if def, err = tx.withCurrentDefaults(def, e.Value, op.Mutations); err != nil {
+	x := tx.lookup(txnKey{def.ID, string(op.Key)})
+	if def, err = tx.withCurrentDefaults(def, func() bool { return x.mutationsNeedDefaults(def, op.Mutations) }); err != nil {
 		return Entry{}, err
 	}
 	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
@@ -62,7 +63,6 @@ func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, r
 	if err := cmp.Or(constraint.CheckEntry(def, op.Key, e.Value), def.CheckLimits(op.Key, e.Kind, e.Value)); err != nil {
 		return Entry{}, err
 	}
-	x := tx.lookup(txnKey{def.ID, string(op.Key)})
 	switch {
 	case renews:
 		x.lease, x.keepsLease, e.Deadline = lease, false, space.Never

@@ -39,11 +39,12 @@ func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	return err
 }
 
-// withCurrentDefaults returns the definition for mutations of a value. A remote handle learns of a new default only after some
-// seconds, and would meanwhile add to an absent field as if it were zero. So it asks before it builds on one without a known default.
-func (tx *Tx) withCurrentDefaults(def *space.Definition, value []byte, ms []space.Mutation) (*space.Definition, error) {
+// withCurrentDefaults returns the definition of a space, and asks the grid for it if depends reports that a write depends on an
+// unknown default. A remote handle learns of a new default only after some seconds. Meanwhile it would add to an absent field as if
+// it were zero, or discard the transaction's earlier write of a field that a later one leaves out.
+func (tx *Tx) withCurrentDefaults(def *space.Definition, depends func() bool) (*space.Definition, error) {
 	s := tx.source.asGrid()
-	if def.Source.Number == 0 || s == nil || s.g.node != nil || !slices.ContainsFunc(ms, func(m space.Mutation) bool { return startsFromNothing(def, value, &m) }) {
+	if def.Source.Number == 0 || s == nil || s.g.node != nil || !depends() {
 		return def, nil
 	}
 	if err := s.g.router.Agree(tx.ctx); err != nil {
@@ -52,10 +53,33 @@ func (tx *Tx) withCurrentDefaults(def *space.Definition, value []byte, ms []spac
 	return s.definition(def.Name)
 }
 
-// startsFromNothing reports whether a mutation builds on a field that neither the value nor the definition has.
-func startsFromNothing(def *space.Definition, value []byte, m *space.Mutation) bool {
-	if _, present := msgp.Field(value, m.Field); present || len(m.Path) == 0 && (m.Code == space.MutSet || m.Code == space.MutUnset) {
+// dropsOwnField reports whether a value lacks a field that the transaction has written, and that has no known default.
+func (x *txEntry) dropsOwnField(def *space.Definition, value []byte) bool {
+	if !x.written {
 		return false
 	}
-	return !slices.ContainsFunc(def.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == m.Field && c.Rules&columnrule.Computed != 0 })
+	for name := range msgp.EachField(x.fields()) {
+		if _, given := msgp.Field(value, string(name)); !given && !isComputed(def, string(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// mutationsNeedDefaults reports whether the result of mutations would differ if a field had a default that def lacks.
+func (x *txEntry) mutationsNeedDefaults(def *space.Definition, ms []space.Mutation) bool {
+	return slices.ContainsFunc(ms, func(m space.Mutation) bool {
+		_, present := msgp.Field(x.fields(), m.Field)
+		switch whole := len(m.Path) == 0; {
+		case whole && m.Code == space.MutSet, isComputed(def, m.Field):
+			return false
+		case whole && m.Code == space.MutUnset:
+			return x.written && present
+		}
+		return !present
+	})
+}
+
+func isComputed(def *space.Definition, field string) bool {
+	return slices.ContainsFunc(def.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == field && c.Rules&columnrule.Computed != 0 })
 }

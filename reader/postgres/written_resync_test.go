@@ -1,6 +1,7 @@
 package postgres_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -35,27 +36,58 @@ func TestResyncLeavesEntriesAndRowsEqual(t *testing.T) {
 }
 
 // A remote handle that has the definition from before a migration does not add to a field with a default as if it were zero.
+// And where a transaction sets that field and then leaves it out, the field keeps what was set.
 func TestRemoteTransactionKnowsANewDefault(t *testing.T) {
 	t.Parallel()
-	config := grid.Config{Listen: "127.0.0.1:0"}
+	key := []byte("1")
+	const row = "; INSERT INTO t VALUES (1, 0)"
+	for name, c := range map[string]struct {
+		rows  string
+		first grid.ChangePart
+		then  func(tx *grid.Tx, space string) error
+	}{
+		"add": {"", grid.Add("credits", -1), func(*grid.Tx, string) error { return nil }},
+		"write": {row, grid.Set("credits", 99), func(tx *grid.Tx, space string) error {
+			value, err := grid.Marshal(map[string]int{"id": 1, "n": 2})
+			return errors.Join(err, tx.Write(space, grid.Entry{Key: key, Value: value, Kind: grid.Fields}))
+		}},
+		"unset": {row, grid.Set("credits", 99), func(tx *grid.Tx, space string) error {
+			_, err := tx.Change(space, key, grid.Unset("credits"))
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o, remote := remoteBeforeDefault(t, "remote_"+name, c.rows)
+			o.must(remote.Transact(o.bounded(), func(tx *grid.Tx) error {
+				if _, err := tx.Change(o.name, key, grid.OrCreate(), c.first); err != nil {
+					return err
+				}
+				return c.then(tx, o.name)
+			}))
+			o.flush()
+			o.wantRow("SELECT credits FROM t", "99")
+		})
+	}
+}
+
+// remoteBeforeDefault returns a table that has just got the column credits, and a remote handle that does not know it yet.
+func remoteBeforeDefault(t *testing.T, name, rows string) (*owned, *grid.Grid) {
+	t.Helper()
+	config := grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}
 	configureOwned(&config)
 	g, err := grid.Open(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = g.Close() }) // the test has judged it
-	o := newOwned(t, g, &ownedCase{name: "remote", schema: "CREATE TABLE t (id int PRIMARY KEY, n int)"})
+	o := newOwned(t, g, &ownedCase{name: name, schema: "CREATE TABLE t (id int PRIMARY KEY, n int)" + rows})
 	remote, err := grid.Dial(o.bounded(), g.Node().Addr())
 	o.must(err)
-	defer func() { o.must(remote.Close()) }()
+	t.Cleanup(func() { o.must(remote.Close()) })
 	_, err = remote.Describe(o.bounded(), o.name)
 	o.must(err)
 	o.sql("ALTER TABLE t ADD credits int NOT NULL DEFAULT 100")
 	o.settle()
-	o.must(remote.Transact(o.bounded(), func(tx *grid.Tx) error {
-		_, err := tx.Change(o.name, []byte("1"), grid.OrCreate(), grid.Add("credits", -1))
-		return err
-	}))
-	o.flush()
-	o.wantRow("SELECT credits FROM t", "99")
+	return o, remote
 }
