@@ -18,7 +18,7 @@ import (
 
 // The ports call a scatter without a key, and never report one that has written in part as refused.
 func TestScatterThroughThePorts(t *testing.T) {
-	g := must(grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0"}))
+	g := must(grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}))
 	defer g.Close()
 	accesstest.Must(t, ledgerUnit(grid.SpaceOptions{}).Deploy(t.Context(), g))
 	fillLedger(t, g, 20, func(id int) ledgerRow { return ledgerRow{ID: id, Branch: id} })

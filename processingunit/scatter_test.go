@@ -304,7 +304,7 @@ func TestScatterLimits(t *testing.T) {
 
 // In a secured grid a scatter takes the right to call its unit, and no right on the data.
 func TestScatterTakesTheRightToCall(t *testing.T) {
-	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0"})
+	g, ca := accesstest.Open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
 	accesstest.Must(t, ledgerUnit(grid.SpaceOptions{}).Deploy(t.Context(), g))
 	fillLedger(t, g, 8, func(id int) ledgerRow { return ledgerRow{ID: id, Branch: id} })
 	for user, rules := range map[string]string{"caller": "call:ledger", "neighbour": "call:other own:rows"} {

@@ -127,7 +127,7 @@ func TestUnexpectedErrorsAreLogged(t *testing.T) {
 // load of the unit has each function's last error.
 func TestTransientErrorsThroughThePorts(t *testing.T) {
 	ctx, quiet := t.Context(), slog.New(slog.DiscardHandler)
-	g := must(grid.Open(ctx, grid.Config{Name: "m1", Partitions: 4, Listen: "127.0.0.1:0"}))
+	g := must(grid.Open(ctx, grid.Config{Name: "m1", Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}))
 	defer g.Close()
 	accesstest.Must(t, faultyUnit().Deploy(ctx, g))
 	base := serveHTTP(t, g)

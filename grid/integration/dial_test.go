@@ -30,7 +30,7 @@ func (c *countedConn) Close() error {
 // TestClosedHandleLeavesNoConnection: a program may dial and close as often as it
 // likes, and the members keep nothing of it.
 func TestClosedHandleLeavesNoConnection(t *testing.T) {
-	member, ctx := open(t, grid.Config{Listen: "127.0.0.1:0"})
+	member, ctx := open(t, grid.Config{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
 	var open atomic.Int32
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
