@@ -12,6 +12,9 @@ import (
 	"testing"
 )
 
+// lightClientBytes limits the size of a program that uses the light client.
+const lightClientBytes = 9_000_000
+
 var (
 	// block matches a fenced block, with the name of the file that the text before it gives.
 	block    = regexp.MustCompile("(?s)(?:Save this as `([^`]+)`:\n)?\n```(\\w*)\n(.*?\n)```")
@@ -95,5 +98,8 @@ func (m *machine) checkLightClient(t *testing.T, dir string) {
 	must(t, err)
 	if t.Logf("the client program has %d bytes, and one with package grid %d", light.Size(), full.Size()); 2*light.Size() >= full.Size() {
 		t.Error("that is half or more")
+	}
+	if light.Size() > lightClientBytes {
+		t.Errorf("the client program has more than %d bytes", lightClientBytes)
 	}
 }

@@ -280,7 +280,7 @@ func makeBackups(t *testing.T, dir string) (backups []backup) {
 	bank := s.openBank(t)
 	transfers := bank.transfer(t, s)
 	kills, resizing, failed := s.killLeaders(transfers), s.resize(t), 0
-	for resizing() || len(backups) < sized(backupsWanted) { // in this order, no second cycle begins
+	for len(backups) < sized(backupsWanted) || resizing() {
 		if time.Sleep(backupPause); *resize {
 			time.Sleep(resizePause)
 		}
