@@ -39,9 +39,9 @@ func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	return err
 }
 
-// withCurrentDefaults returns the definition of a space, and asks the grid for it if depends reports that a write depends on an
-// unknown default. A remote handle learns of a new default only after some seconds. Meanwhile it would add to an absent field as if
-// it were zero, or discard the transaction's earlier write of a field that a later one leaves out.
+// withCurrentDefaults returns def, or fetches it again if a default that def lacks would change a write, which depends reports.
+// A remote handle learns of a new default only after some seconds. Meanwhile it would add to an absent field as if it were zero,
+// or discard the transaction's earlier write of a field that a later one leaves out.
 func (tx *Tx) withCurrentDefaults(def *space.Definition, depends func() bool) (*space.Definition, error) {
 	s := tx.source.asGrid()
 	if def.Source.Number == 0 || s == nil || s.g.node != nil || !depends() {
