@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/merge"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // bulkSink is an ordered sink that deals with many partitions in one call. Its stream waits for all of them, so a call for
@@ -20,7 +21,7 @@ type bulkSink interface {
 // stepBulk fences and resyncs as many of the feeds as the sink takes together. If a call fails, the calls for single
 // partitions find out why.
 func (p *Pump) stepBulk(ctx context.Context, feeds []*feed) {
-	sink, able := p.cfg.Sink.(bulkSink)
+	sink, able := friend.As[bulkSink](p.cfg.Sink)
 	if !able || p.cfg.Ordering == nil {
 		return
 	}

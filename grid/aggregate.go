@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // AggregateSpec specifies what an aggregate query computes; see package aggregate.
@@ -187,7 +188,7 @@ func (g *Grid) newAggregateQuery(def *space.Definition, spec AggregateSpec, part
 	}
 	if current, ok := g.unguarded.State().SpaceByID(def.ID); ok {
 		q.Spec.Bind(current)
-		if err := q.Spec.Validate(); err != nil && (current.HasSQLTypes() || current.HasColumns()) { // members do not learn these types
+		if err := q.Spec.Validate(); err != nil && (private.Space.HasSQLTypes(current) || private.Space.HasColumns(current)) { // members do not learn these types
 			return nil, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
@@ -56,8 +57,9 @@ func (g *Grid) AlterSpace(ctx context.Context, name string, a Alteration) (space
 	c := &cluster.AlterSpace{
 		Space: def.ID, AddIndexes: a.AddIndexes, DropIndexes: a.DropIndexes, AddFields: a.AddFields, DropFields: a.DropFields,
 		ClaimLease: a.ClaimLease, MaxAttempts: a.MaxAttempts, MemoryLimit: a.MemoryLimit, MaxSize: a.MaxSize, OfflineFor: a.OfflineFor,
-		Lease: a.Lease, LargeHashes: a.LargeHashes, Evict: a.Evict, AddConstraints: a.AddConstraints, DropConstraints: a.DropConstraints,
+		Lease: a.Lease, LargeHashes: a.LargeHashes, Evict: a.Evict,
 	}
+	*control.SchemaOf(c) = control.SchemaChange{AddConstraints: a.AddConstraints, DropConstraints: a.DropConstraints}
 	if a.DeadLetter != nil {
 		c.DeadLetter = new(space.ID)
 		if *a.DeadLetter != "" {

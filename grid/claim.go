@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Token is the fencing token of a claim. Its text form is "epoch-number". Successive claims on an
@@ -168,7 +169,7 @@ func (g *Grid) settleClaim(ctx context.Context, spaceName string, key []byte, op
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without a key", Hint: "give the key of the entry that was claimed"}
 	}
 	op.Space = def.ID
-	_, err = g.handle.AcquireIn(ctx, def.PartitionOf(def.StoredKey(key), g.Partitions()), op)
+	_, err = g.handle.AcquireIn(ctx, def.PartitionOf(private.Space.StoredKey(&def, key), g.Partitions()), op)
 	return err
 }
 

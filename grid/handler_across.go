@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -193,7 +194,7 @@ func (x *acrossCall) recordOutcome(s *gridSource) error {
 	}
 	if call := x.call; s.tx.wrote() || len(s.tx.messages.list) > 0 {
 		identity := space.Command{History: call.History, Session: call.Session, Sequence: call.Sequence, Acked: call.Acked, Deadline: call.Deadline}
-		x.response = space.SharedResponse(&identity, &space.Op{Value: x.record.Response, Match: x.written})
+		x.response = private.Space.SharedResponse(&identity, &space.Op{Value: x.record.Response, Match: x.written})
 		x.response.Home, s.response = call.Partition, &x.response
 	}
 	return nil

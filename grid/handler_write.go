@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // writeHandler is the member's side of package checked: it runs the operations of a command in a transaction, so that the
@@ -80,7 +81,7 @@ func (h writeHandler) apply(tx *Tx, o *space.Op) (space.Result, error) {
 	if !known {
 		return space.Result{}, fmt.Errorf("%w: this member has not heard of space %d", ErrUnavailable, o.Space)
 	}
-	o.Key = def.StoredKey(o.Key)
+	o.Key = private.Space.StoredKey(def, o.Key)
 	switch {
 	case !checked.Supports(o):
 		return space.Result{}, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("operation %d in a checked write", o.Code)}
@@ -110,7 +111,7 @@ func (h writeHandler) apply(tx *Tx, o *space.Op) (space.Result, error) {
 		x.lease, x.keepsLease = o.Lease, false
 		tx.put(x, Entry{Key: x.entry.Key, Value: x.entry.Value, Kind: x.entry.Kind})
 	case space.OpChange:
-		r.Count = space.CountMutations(x.fields(), o.Mutations)
+		r.Count = private.Space.CountMutations(x.fields(), o.Mutations)
 		if err = declared.Conform(def, o); err == nil {
 			_, err = tx.mutate(def, o, 0, false)
 		}

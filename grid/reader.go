@@ -52,7 +52,7 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 		return err
 	}
 	add := &cluster.AddReader{Name: name, Kind: kind, Digest: source.Digest(config)}
-	if known := g.knownReader(name); known == nil || known.Declared() { // otherwise the control group compares the digests
+	if known := g.knownReader(name); known == nil || control.IsDeclared(known) { // otherwise the control group compares the digests
 		if _, err := g.checkReader(ctx, add, config); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool)
 		return err
 	}
 	r := g.knownReader(name)
-	if r == nil || r.Declared() {
+	if r == nil || control.IsDeclared(r) {
 		return readers.NoReader(name)
 	}
 	alter := &control.AlterReader{To: cluster.AddReader{Name: name, Kind: r.Kind, Digest: source.Digest(config)}}
@@ -145,18 +145,19 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 			return readers.NoReader(name)
 		default:
 			last = all[at]
-			if last.Term != term || round == 0 || last.RoundsAsked < round {
-				round = last.RoundsAsked
+			rounds := overview.RoundsOf(&last)
+			if last.Term != term || round == 0 || rounds.Asked < round {
+				round = rounds.Asked
 			}
 			if last.State != overview.ReaderFollowing || last.Term != term || target == 0 {
 				target, term = last.Head, last.Term // a new load may be of another server
 			}
 			followed := last.State == overview.ReaderFollowing && target != 0 && last.Position >= target
 			if followed && !reached && slices.ContainsFunc(last.Tables, func(t overview.ReaderTable) bool { return t.Follow }) {
-				round = last.RoundsAsked + 1 // the log has only named the rows, and the next round reads them
+				round = rounds.Asked + 1 // the log has only named the rows, and the next round reads them
 			}
 			stopped := slices.ContainsFunc(last.Differences, func(text string) bool { return strings.Contains(text, source.LostColumns) })
-			if reached = followed; (last.State == overview.ReaderLoaded || followed || stopped) && last.RoundsDone >= round {
+			if reached = followed; (last.State == overview.ReaderLoaded || followed || stopped) && rounds.Done >= round {
 				return nil
 			}
 		}
@@ -254,7 +255,7 @@ func (g *Grid) readerStatuses(ctx context.Context, fresh string) ([]ReaderStatus
 	}
 	ctx, cancel := context.WithTimeout(ctx, readerStatusTimeout)
 	defer cancel()
-	parts, errs := make([][]ReaderStatus, len(state.Members)), make([]error, len(state.Members))
+	parts, errs := make([]overview.ReaderReports, len(state.Members)), make([]error, len(state.Members))
 	var asking sync.WaitGroup
 	for i := range state.Members {
 		if state.Members[i].State != cluster.Lost {

@@ -1,11 +1,14 @@
 package grid
 
-import "github.com/spacegrid/spacegrid/grid/space"
+import (
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
+)
 
-// storedKey returns a key as its space stores it: see [space.Definition.StoredKey].
+// storedKey returns a key as its space stores it: see private.Space.StoredKey.
 func (g *Grid) storedKey(id space.ID, key []byte) []byte {
 	if def, ok := g.unguarded.State().SpaceByID(id); ok {
-		return def.StoredKey(key)
+		return private.Space.StoredKey(def, key)
 	}
 	return key
 }
@@ -16,5 +19,5 @@ func (g *Grid) testsSQLTypes(op *space.Op) bool {
 		return false
 	}
 	def, ok := g.unguarded.State().SpaceByID(op.Space)
-	return ok && (def.HasSQLTypes() || def.HasColumns())
+	return ok && (private.Space.HasSQLTypes(def) || private.Space.HasColumns(def))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -345,7 +346,7 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 	if def.Mode == space.Eventual {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
-	key = def.StoredKey(key)
+	key = private.Space.StoredKey(def, key)
 	p, err := tx.source.locate(def, key)
 	if err != nil {
 		return nil, err

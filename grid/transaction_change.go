@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Change changes the entry under a key as [Grid.Change] does, and returns its new value. Other
@@ -42,7 +43,7 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 
 // mutate applies an OpChange. The entry gets the given lease if renews is set.
 func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, renews bool) (Entry, error) {
-	op.Key = def.StoredKey(op.Key)
+	op.Key = private.Space.StoredKey(def, op.Key)
 	e, err := tx.read(def.Name, op.Key, false)
 	creates := errors.Is(err, ErrNotFound) && op.Flags&space.FlagCreate != 0 && op.Predicate == nil
 	switch {
@@ -57,7 +58,7 @@ func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, r
 	if def, err = tx.withCurrentDefaults(def, func() bool { return x.mutationsNeedDefaults(def, op.Mutations) }); err != nil {
 		return Entry{}, err
 	}
-	if e.Value, err = def.Mutate(op.Key, e.Kind, e.Value, op.Mutations); err != nil {
+	if e.Value, err = private.Space.Mutate(def, op.Key, e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(op, err)
 	}
 	if err := cmp.Or(constraint.CheckEntry(def, op.Key, e.Value), def.CheckLimits(op.Key, e.Kind, e.Value)); err != nil {
@@ -99,7 +100,7 @@ func (tx *Tx) Ack(c *Claim) error {
 	if x.checked == nil && c.Entry.Kind == Fields {
 		x.checked = c.Entry.Value
 	}
-	if x.checked == nil && x.def.NeedsTransaction(&space.Op{Code: space.OpAck}) {
+	if x.checked == nil && private.Space.NeedsTransaction(x.def, &space.Op{Code: space.OpAck}) {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without its entry, to which others may refer", Hint: "give the claim as it was granted"}
 	}
 	x.token, x.looked, x.stored, x.version = c.Token, true, false, 0

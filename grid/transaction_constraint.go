@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // CheckConstraints checks the unique constraints and foreign keys for the writes so far. The commit does that by itself, as
@@ -27,7 +28,7 @@ func (tx *Tx) CheckConstraints() error {
 	}
 	for _, x := range tx.order {
 		if x.def != nil && x.def.Shape == space.ShapeFields && (x.written || x.acks()) {
-			x.checked, x.mark = x.left(), x.def.ConstraintNumber()
+			x.checked, x.mark = x.left(), private.Space.ConstraintNumber(x.def)
 		}
 	}
 	return nil
@@ -37,7 +38,7 @@ func (tx *Tx) CheckConstraints() error {
 func checkLimits(def *space.Definition, key, fields []byte) error {
 	err := def.CheckLimits(key, Fields, fields)
 	if err != nil {
-		return cmp.Or(constraint.CheckEntry(def, key, def.Completed(nil, fields)), err)
+		return cmp.Or(constraint.CheckEntry(def, key, private.Space.Completed(def, nil, fields)), err)
 	}
 	return nil
 }
@@ -75,7 +76,7 @@ func (tx *Tx) constrainedChanges() (changes []constraint.Change, err error) {
 
 func spansEntries(def *space.Definition) bool {
 	for i := range def.Constraints {
-		if def.Constraints[i].SpansEntries() {
+		if private.Space.SpansEntries(&def.Constraints[i]) {
 			return !def.Source.ReadOnly
 		}
 	}
@@ -130,7 +131,7 @@ func (tx checkedTx) Definition(name string) (*space.Definition, error) {
 }
 
 func (tx checkedTx) Read(def *space.Definition, key []byte) (constraint.Entry, error) {
-	key = def.StoredKey(key)
+	key = private.Space.StoredKey(def, key)
 	if _, err := tx.read(def.Name, key, false); err != nil && !errors.Is(err, ErrNotFound) {
 		return constraint.Entry{}, err
 	}
@@ -168,7 +169,7 @@ func (tx checkedTx) Search(def *space.Definition, condition []byte, one bool) ([
 }
 
 func (tx checkedTx) Holder(reservation []byte) ([]byte, error) {
-	e, err := tx.read(space.ReservationSpace, reservation, false)
+	e, err := tx.read(private.ReservationSpace, reservation, false)
 	switch {
 	case errors.Is(err, ErrNoSpace): // a partition gets that space a moment after the constraint
 		return nil, tx.markConflict()
@@ -180,10 +181,10 @@ func (tx checkedTx) Holder(reservation []byte) ([]byte, error) {
 
 func (tx checkedTx) Reserve(reservation, holder []byte) error {
 	if holder == nil {
-		_, err := tx.Delete(space.ReservationSpace, reservation)
+		_, err := tx.Delete(private.ReservationSpace, reservation)
 		return err
 	}
-	return tx.Write(space.ReservationSpace, Entry{Key: reservation, Value: holder})
+	return tx.Write(private.ReservationSpace, Entry{Key: reservation, Value: holder})
 }
 
 func isViolation(err error) bool {

@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // In a table that the grid owns, a write that leaves out a column with a default keeps its value, or gets the default. Apply
@@ -13,27 +14,27 @@ import (
 
 // completedWrite returns a value with the fields that it leaves out, as far as the transaction knows the entry.
 func (x *txEntry) completedWrite(def *space.Definition, value []byte) []byte {
-	if def.Source.Columns == (columnrule.Table{}) {
+	if private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) {
 		return value
 	}
 	if !x.looked && !x.written {
 		x.incomplete = def
 		return value
 	}
-	return def.Completed(x.fields(), value)
+	return private.Space.Completed(def, x.fields(), value)
 }
 
 // completeOwnWrite reads the stored entry for a write that was buffered without it, if that lacks a column with a default.
 func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	def, own := x.incomplete, x.entry
-	if x.incomplete = nil; x.looked || x.fields() == nil || !def.Source.Columns.LacksComputed(own.Value) {
+	if x.incomplete = nil; x.looked || x.fields() == nil || !private.Space.ColumnRules(&def.Source).LacksComputed(own.Value) {
 		return nil
 	}
 	x.written, x.present = false, false
 	err := tx.source.fetch(x, false)
 	if err == nil {
 		x.storedFields = x.fields()
-		own.Value = def.Completed(x.storedFields, own.Value)
+		own.Value = private.Space.Completed(def, x.storedFields, own.Value)
 	}
 	x.entry, x.written, x.present = own, true, true
 	return err
@@ -81,5 +82,5 @@ func (x *txEntry) mutationsNeedDefaults(def *space.Definition, ms []space.Mutati
 }
 
 func isComputed(def *space.Definition, field string) bool {
-	return slices.ContainsFunc(def.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == field && c.Rules&columnrule.Computed != 0 })
+	return slices.ContainsFunc(private.Space.ColumnRules(&def.Source).List(), func(c columnrule.Column) bool { return c.Field == field && c.Rules&columnrule.Computed != 0 })
 }

@@ -24,7 +24,7 @@ type gridSource struct {
 	prefetched txPrefetch
 	// steps has the writes of a transaction that runs in steps.
 	steps *txqueue.MergedCommit
-	// response is set in the run of a handler whose commit records the call's reply: see space.SharedResponse.
+	// response is set in the run of a handler whose commit records the call's reply: see private.Space.SharedResponse.
 	response *space.Op
 	// unversioned lets Read and Take return uncommitted entries, whose Version is 0, as in a handler.
 	unversioned bool

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -163,7 +164,7 @@ func (tx *Tx) relyOn(q *sortedTxQuery, partitions []space.PartitionID, seqs []sp
 	check := q.txQuery
 	if sort := &q.order.Sort; last != nil {
 		check.bound = (&sortbound.Bound{
-			By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, Enum: sort.Enum, NullsLast: sort.NullsLast, Cast: sort.Cast, Last: last,
+			By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, SQLOrder: *private.Space.SQLOrder(sort), Last: last,
 		}).Append(nil)
 	}
 	for i, p := range partitions {

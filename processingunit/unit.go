@@ -93,6 +93,8 @@ const (
 // Unit is a named set of spaces, handlers and workers. Add them first, then deploy the unit once.
 // Adding something twice or after deployment is a programming error and panics.
 type Unit struct {
+	friendAccess
+
 	name   string
 	config Config
 	slots  *hosting.Slots

@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -305,7 +306,7 @@ func (a *app) describe(ctx context.Context, g *grid.Grid, d *space.Definition) e
 		}
 	}
 	line("shape", v.Shape)
-	line("key", strings.Join(d.KeyNames(), ", "))
+	line("key", strings.Join(private.Space.KeyNames(d), ", "))
 	line("lease", v.Lease)
 	line("group", v.Group)
 	line("routing", v.Routing)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // FullSink is a sink with everything that a sink may have.
@@ -20,6 +21,8 @@ type FullSink interface {
 // Filtered is a sink behind a pipe. It may be used as the sink is.
 type Filtered struct {
 	FullSink
+	friendMethods
+
 	pipe       *Pipe
 	known      func(space.ID) (string, error)
 	definition func(space.ID) *space.Definition // may be nil
@@ -34,7 +37,7 @@ var _ FullSink = (*Filtered)(nil)
 // datapump.ErrUnknownSpace, after which the change is offered again, or with
 // datapump.ErrDroppedSpace. nil knows none but those whose definition comes by.
 func Sink(sink FullSink, pipe *Pipe, known func(space.ID) (string, error)) *Filtered {
-	return &Filtered{FullSink: sink, pipe: pipe, known: known, names: map[space.ID]string{}}
+	return &Filtered{FullSink: sink, friendMethods: friend.MethodsOf(optionalMethods{sink}), pipe: pipe, known: known, names: map[space.ID]string{}}
 }
 
 // WithDefinitions lets conditions compare the decimal fields of a space as numbers. definition returns nil for a
@@ -137,11 +140,14 @@ func (f *Filtered) BeginResync(ctx context.Context, to datapump.Target) (datapum
 	return &filteredResync{Resync: r, f: f, partition: to.Partition}, nil
 }
 
+type friendMethods = friend.Methods
+
+// optionalMethods has the methods that the grid looks for in a filtered sink, with [friend.As].
+type optionalMethods struct{ sink FullSink }
+
 // KeepsRows reports whether the sink says that it keeps rows which have no entry.
-//
-// Deprecated: It is internal to the grid.
-func (f *Filtered) KeepsRows() bool {
-	k, ok := f.FullSink.(interface{ KeepsRows() bool })
+func (x optionalMethods) KeepsRows() bool {
+	k, ok := friend.As[interface{ KeepsRows() bool }](x.sink)
 	return ok && k.KeepsRows()
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Spaces passes the entries of some spaces.
@@ -33,7 +34,7 @@ type Where struct {
 // as numbers and its SQL types as SQL does, unless the space would refuse the predicate as a filter.
 func (w Where) Pass(e *Entry) bool {
 	p := w.Predicate
-	if e.def != nil && (e.def.HasDecimals() || e.def.HasSQLTypes() || e.def.HasColumns()) {
+	if e.def != nil && (e.def.HasDecimals() || private.Space.HasSQLTypes(e.def) || private.Space.HasColumns(e.def)) {
 		if bound, err := e.def.BindCondition(p); err == nil {
 			p = bound
 		}

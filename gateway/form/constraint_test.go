@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A constraint is described in a form that reads back as the same one.
@@ -27,7 +28,7 @@ func TestConstraintsAsText(t *testing.T) {
 		}
 		shown := form.ConstraintsOf(&space.Definition{Constraints: []space.Constraint{c}})[0]
 		again, err := form.ParseConstraint("s", want)
-		if got := shown.Name + ": " + shown.Rule; got != want || err != nil || !again.SameRule(&c) {
+		if got := shown.Name + ": " + shown.Rule; got != want || err != nil || !private.Space.SameRule(&again, &c) {
 			t.Errorf("%s is shown as %s, which reads as %+v, %v", text, got, again, err)
 		}
 	}

@@ -9,21 +9,23 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
+// privateAPI gives import and export the libraries of functions. Applications use the command FUNCTION: see package friend.
+type privateAPI struct{}
+
+type friendAccess = friend.Access[privateAPI]
+
 // CheckLibrary fails with grid.ErrInvalid if FUNCTION LOAD would refuse a source in any grid.
-//
-// Deprecated: It is internal to the grid.
-func CheckLibrary(source []byte) error {
+func (privateAPI) CheckLibrary(source []byte) error {
 	_, err := new(scriptCache).compileLibrary(source)
 	return asInvalid(err)
 }
 
 // LoadLibrary is FUNCTION LOAD REPLACE for a program that has a handle of the grid. It fails with grid.ErrInvalid, and
 // changes nothing, if the source is refused, another library has one of its functions, or the libraries are at their limit.
-//
-// Deprecated: It is internal to the grid.
-func LoadLibrary(ctx context.Context, g *grid.Grid, source []byte) error {
+func (privateAPI) LoadLibrary(ctx context.Context, g *grid.Grid, source []byte) error {
 	s, err := new(scriptCache).compileLibrary(source)
 	if err == nil {
 		err = makeFunctionSpace(ctx, g)
@@ -35,9 +37,7 @@ func LoadLibrary(ctx context.Context, g *grid.Grid, source []byte) error {
 }
 
 // Libraries returns the sources of all libraries of functions at one moment, in order of name.
-//
-// Deprecated: It is internal to the grid.
-func Libraries(ctx context.Context, g *grid.Grid) (sources [][]byte, err error) {
+func (privateAPI) Libraries(ctx context.Context, g *grid.Grid) (sources [][]byte, err error) {
 	if _, err := g.Describe(ctx, access.FunctionSpace); err != nil {
 		return nil, unlessAbsent(err)
 	}

@@ -84,6 +84,8 @@ func orDefault[T int | time.Duration](field *T, value T) {
 
 // Server accepts connections and runs one goroutine for each.
 type Server struct {
+	friendAccess
+
 	config Config
 	stats  serverCounters
 	// refuser replies to rejected connections that may use TLS.

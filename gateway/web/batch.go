@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/live"
 )
 
@@ -137,7 +138,7 @@ type writeResult struct {
 }
 
 func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Definition, op space.Op) error {
-	key, res, err := s.execute(r, op, op.Kind == space.KindBytes || def.KeyNames() == nil)
+	key, res, err := s.execute(r, op, op.Kind == space.KindBytes || private.Space.KeyNames(def) == nil)
 	if err != nil {
 		return err
 	}

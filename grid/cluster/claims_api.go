@@ -5,13 +5,12 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// EncodeClaims is [space.Partition.EncodeClaims] of a partition that this member leads, also in a sealed site. It blocks for a
+// EncodeClaims is private.Space.EncodeClaims for a partition that the member leads, also in a sealed site. It blocks for a
 // round with the group's quorum, and fails with a [*NotLeaderError] on other members.
-//
-// Deprecated: It is internal to the grid.
-func (n *Node) EncodeClaims(ctx context.Context, id space.PartitionID, after space.Seq, size int) (claims []byte, next space.Seq, err error) {
+func (privateAPI) EncodeClaims(ctx context.Context, n *Node, id space.PartitionID, after space.Seq, size int) (claims []byte, next space.Seq, err error) {
 	table := n.Router().State().Table
 	if int(id) >= len(table) {
 		return nil, 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("there is no partition %d", id)}
@@ -23,7 +22,7 @@ func (n *Node) EncodeClaims(ctx context.Context, id space.PartitionID, after spa
 	hosted := false
 	err = h.Raft.Inspect(ctx, func() {
 		if p := h.FSM.All()[id]; p != nil {
-			claims, next = p.EncodeClaims(after, size)
+			claims, next = private.Space.EncodeClaims(p.Partition, after, size)
 			hosted = true
 		}
 	})

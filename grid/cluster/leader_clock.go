@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A partition's clock stops while there is no leader, but leases should still expire on time. A new
@@ -36,7 +37,7 @@ func (h *groupReplica) skipOutage(ctx context.Context, l *leadership) error {
 	err := h.Raft.Inspect(ctx, func() {
 		now, wall := time.Now(), h.n.cfg.Wall().UnixNano()
 		for _, p := range group.SortedPartitions(h.FSM.All()) {
-			restoredDelays := p.Level() < space.LevelExact && s.Level >= space.LevelSharedCalls && p.Delayed()
+			restoredDelays := p.Level() < space.LevelExact && s.Level >= space.LevelSharedCalls && private.Space.Delayed(p.Partition)
 			if max(p.Level(), s.Level) < space.LevelExact || !p.Leased() && !restoredDelays {
 				continue
 			}

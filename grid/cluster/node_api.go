@@ -16,6 +16,8 @@ import (
 // Node is one member of a cluster. It takes part in the control group, hosts group replicas, and
 // serves requests from its own process and, through its listener, from others.
 type Node struct {
+	friendAccess
+
 	// local is always a *localNode. The interface keeps that type from importers, each of which would compile
 	// the methods of every generic type that it reaches, even through private fields: those of Pebble among them.
 	local nodeMethods
@@ -55,7 +57,7 @@ func OpenNode(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Node{local}, nil
+	return &Node{local: local}, nil
 }
 
 // localOf returns the state of n, or nil if n is nil. As a method, its signature would expose the type to importers.

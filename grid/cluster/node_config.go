@@ -16,7 +16,7 @@ import (
 
 // Values of NodeConfig.Groups that choose the policy of a new cluster instead of a fixed number.
 const (
-	GroupsFewest    = control.GroupsFewest    // see SetScale.FewestGroups
+	GroupsFewest    = control.GroupsFewest    // one group for each whole set of Copies members; the default
 	GroupsPreferOne = control.GroupsPreferOne // see SetScale.PreferOneGroup
 	GroupsAuto      = control.GroupsAuto      // one group per member
 )

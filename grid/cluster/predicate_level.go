@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // checkPredicateLevel explains why a partition would refuse a predicate that earlier releases cannot decode.
@@ -16,7 +17,7 @@ func (h *groupReplica) checkPredicateLevel(p *group.Hosted, encoded []byte) erro
 		return nil
 	case h.n.Cluster.State().Level >= level: // the partition follows shortly, and the client retries
 		return fmt.Errorf("%w: this condition needs level %d", ErrUnavailable, level)
-	case predicate.HasCasts(encoded):
+	case private.Predicate.HasCasts(encoded):
 		what = "a cast of a column"
 	case predicate.HasDecimals(encoded):
 		what = "a comparison of decimals"

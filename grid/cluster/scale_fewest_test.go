@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
@@ -248,7 +249,7 @@ func TestAMemberWithoutDataIsReadyWithItsCluster(t *testing.T) {
 func TestAGridIsToldToKeepTheFewestGroups(t *testing.T) {
 	inRig(t, 4, NodeConfig{Groups: GroupsAuto, Partitions: 4}, func(_ *testing.T, g *rig, _ *Router) {
 		g.settledWith(scale.Auto, 4)
-		g.order(&SetScale{FewestGroups: true})
+		g.order(control.WithFewestGroups(&SetScale{}))
 		g.settledWith(scale.Fewest, 1)
 	})
 }

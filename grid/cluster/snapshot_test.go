@@ -57,7 +57,7 @@ func TestASnapshotHasCommittedTransactionsWhole(t *testing.T) {
 		if commit, err := router.CoordinatorOf(r).Decide(t.Context(), prepared(t, r, parts[:2])); !commit {
 			t.Fatal(err)
 		}
-		got, err := snapshotValues(t.Context(), NewSnapshots(r, &Node{n}), id, keys...)
+		got, err := snapshotValues(t.Context(), NewSnapshots(r, &Node{local: n}), id, keys...)
 		if later, _ := read(t, r, id, keys[1]); err != nil || strings.Join(got, " ") != "new new old old" || later != "new" {
 			t.Errorf("the snapshot has %v, %v, and a later read %q", got, err, later)
 		}
@@ -74,7 +74,7 @@ func TestASnapshotHasNoExpiredEntry(t *testing.T) {
 		op.Lease = time.Microsecond
 		one(t, r, "k", op)
 		time.Sleep(2 * op.Lease)
-		if got, err := snapshotValues(t.Context(), NewSnapshots(r, &Node{n}), op.Space, "k"); err != nil || got[0] != "" {
+		if got, err := snapshotValues(t.Context(), NewSnapshots(r, &Node{local: n}), op.Space, "k"); err != nil || got[0] != "" {
 			t.Errorf("the snapshot has %q, %v", got, err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestSnapshotsShareACut(t *testing.T) {
 				g.net.Delay(from, to, time.Millisecond)
 			}
 		}
-		id, c := defaultSpace(t, r), NewSnapshots(r, &Node{g.nodes["a"]})
+		id, c := defaultSpace(t, r), NewSnapshots(r, &Node{local: g.nodes["a"]})
 		if _, err := snapshotValues(t.Context(), c, id, "k"); err != nil {
 			t.Fatal(err)
 		}
@@ -223,7 +223,7 @@ func TestACutOffLeaderConfirmsNoCut(t *testing.T) {
 func TestALongReader(t *testing.T) {
 	inRig(t, 3, NodeConfig{Partitions: 3, Groups: 3}, func(t *testing.T, g *rig, r *Router) {
 		id, keys := defaultSpace(t, r), keysApart(r, 3)
-		s, err := NewSnapshots(r, &Node{g.nodes["a"]}).Take(t.Context())
+		s, err := NewSnapshots(r, &Node{local: g.nodes["a"]}).Take(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +251,7 @@ func TestALongReader(t *testing.T) {
 func TestASnapshotNeedsItsLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := alone(t, NodeConfig{Partitions: 4, first: true})
-		if _, err := NewSnapshots(n.Router(), &Node{n}).Take(t.Context()); !errors.Is(err, space.ErrInvalid) || !strings.Contains(err.Error(), "upgrade finish") {
+		if _, err := NewSnapshots(n.Router(), &Node{local: n}).Take(t.Context()); !errors.Is(err, space.ErrInvalid) || !strings.Contains(err.Error(), "upgrade finish") {
 			t.Error(err)
 		}
 	})

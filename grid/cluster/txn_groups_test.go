@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/stack"
 )
 
@@ -199,7 +200,7 @@ func TestARetryFinishesTheCallThatCommitted(t *testing.T) {
 			call := callIn(t, n, keys[x.ownKeys-1])
 			if parts := increment(r, id, keys...); x.shared {
 				identity := space.Command{History: call.History, Session: call.Session, Sequence: call.Sequence, Deadline: call.Deadline}
-				response := space.SharedResponse(&identity, &space.Op{})
+				response := private.Space.SharedResponse(&identity, &space.Op{})
 				response.Home = parts[0].Partition
 				parts[x.ownKeys-1].Ops = append(parts[x.ownKeys-1].Ops, response)
 				err = r.Transact(ctx, parts)

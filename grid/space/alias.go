@@ -17,16 +17,14 @@ const maxAliases = 128
 
 // Alias is another name of a top-level field. A rename adds one and rewrites nothing, so entries, indexes, constraints
 // and running watches keep the stored name, and programs that know either name share the field. Package grid resolves
-// aliases; the state machine itself does not look at them.
+// aliases. A sink gets entries with the stored names, so a writer of your own needs them to find a renamed field.
 type Alias struct {
 	Name   string
 	Stored string
 }
 
-// StoredName returns the name under which entries have a top-level field.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) StoredName(name string) string {
+// storedName returns the name under which entries have a top-level field.
+func (d *Definition) storedName(name string) string {
 	for _, a := range d.Aliases {
 		// A reader that had begun to rename the field in the entries before it saw the alias goes on with that.
 		if a.Name == name && !d.formerColumn(a.Stored) {
@@ -36,24 +34,20 @@ func (d *Definition) StoredName(name string) string {
 	return name
 }
 
-// Declares reports whether a top-level field, or one inside of it, is declared or has a role such as the key's.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) Declares(name string) bool {
+// declares reports whether a top-level field, or one inside of it, is declared or has a role such as the key's.
+func (d *Definition) declares(name string) bool {
 	step := quotedStep(name)
-	return slices.Contains(d.KeyNames(), name) || name == d.Routing || name == d.Group ||
+	return slices.Contains(d.keyNames(), name) || name == d.Routing || name == d.Group ||
 		!d.formerColumn(name) && slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == step || strings.HasPrefix(f.Path, step+".") })
 }
 
 // formerColumn reports whether a reader gives entries another name for a field, because its column has been renamed.
 func (d *Definition) formerColumn(name string) bool {
-	return slices.ContainsFunc(d.Source.Columns.List(), func(c columnrule.Column) bool { return c.Field == name && c.Rules&columnrule.Renamed != 0 })
+	return slices.ContainsFunc(d.Source.columns.List(), func(c columnrule.Column) bool { return c.Field == name && c.Rules&columnrule.Renamed != 0 })
 }
 
-// AddAliases adds those aliases that contradict none of d's, so the first of two concurrent renames decides.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) AddAliases(list []Alias) {
+// addAliases adds those aliases that contradict none of d's, so the first of two concurrent renames decides.
+func (d *Definition) addAliases(list []Alias) {
 	for _, add := range list {
 		if !slices.ContainsFunc(d.Aliases, add.contradicts) {
 			d.Aliases = append(slices.Clip(d.Aliases), add)

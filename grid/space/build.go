@@ -11,7 +11,7 @@ import (
 func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
 	next.def, next.converts = def, def.converts()
-	next.limits, next.columns, next.checks = def.Source.Limits.List(), def.Source.Columns.List(), def.EntryChecks()
+	next.limits, next.columns, next.checks = def.Source.Limits.List(), def.Source.columns.List(), def.entryChecks()
 	next.table.SetTight(def.charged())
 	next.indexes = make([]*fieldIndex, len(def.Indexes))
 	for i, x := range def.Indexes {

@@ -9,11 +9,9 @@ import "bytes"
 // are never written.
 const carriedPrefix = "\x00\x00"
 
-// EncodeClaims returns the claims and delays whose numbers are above after, up to the first that reaches a size in bytes.
+// encodeClaims returns the claims and delays whose numbers are above after, up to the first that reaches a size in bytes.
 // next is the after for the rest, or 0 if there is none. Only the goroutine that applies may call it.
-//
-// Deprecated: It is internal to the grid.
-func (p *Partition) EncodeClaims(after Seq, size int) (claims []byte, next Seq) {
+func (p *Partition) encodeClaims(after Seq, size int) (claims []byte, next Seq) {
 	var all []claimEdit
 	for number, c := range p.claims.byNumber.all() {
 		if value, changed := p.claims.values.get(number); number > after {
@@ -23,11 +21,9 @@ func (p *Partition) EncodeClaims(after Seq, size int) (claims []byte, next Seq) 
 	return encodeClaims(all, size)
 }
 
-// CarriedClaims returns the argument of [Loader.Resume] for the joined results of [Partition.EncodeClaims]. The store may be
+// carriedClaims returns the argument of [Loader.Resume] for the joined results of Partition.encodeClaims. The store may be
 // at a later position of the same history.
-//
-// Deprecated: It is internal to the grid.
-func CarriedClaims(claims []byte) []byte { return append([]byte(carriedPrefix), claims...) }
+func carriedClaims(claims []byte) []byte { return append([]byte(carriedPrefix), claims...) }
 
 // takeClaims keeps the argument of Resume if it has claims, and otherwise returns it.
 func (l *Loader) takeClaims(unfinished []byte) (txns []byte) {

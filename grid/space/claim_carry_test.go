@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // loadWithClaims loads the entries a, b and c, whose orders are 1 to 3 and whose versions are 10, 20 and 30, at the seq 40.
 func loadWithClaims(t *testing.T, claims []byte) (*space.Partition, error) {
 	l := space.NewLoader(space.Loaded{History: space.History{2}, Origin: space.Position{History: space.History{1}, Seq: 40}, Epoch: 9})
-	if err := l.Resume(space.CarriedClaims(claims)); err != nil {
+	if err := l.Resume(private.Space.CarriedClaims(claims)); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Define(space.Definition{ID: 1, Name: "jobs"}); err != nil {
@@ -35,7 +36,7 @@ func TestCarriedClaimsThatHaveEnded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if claims, next := p.EncodeClaims(0, 1); !bytes.Equal(claims, held) || next != 0 || p.Count(1) != 2 {
+	if claims, next := private.Space.EncodeClaims(p, 0, 1); !bytes.Equal(claims, held) || next != 0 || p.Count(1) != 2 {
 		t.Errorf("the claims %v, more after %d, and %d visible entries", claims, next, p.Count(1))
 	}
 	for _, damaged := range [][]byte{held[:4], append(changed, held...)} {
@@ -53,7 +54,7 @@ func FuzzCarriedClaims(f *testing.F) {
 		if err != nil {
 			return
 		}
-		kept, _ := p.EncodeClaims(0, len(claims))
+		kept, _ := private.Space.EncodeClaims(p, 0, len(claims))
 		if again, err := loadWithClaims(t, kept); err != nil || again.CountHidden(1) != p.CountHidden(1) {
 			t.Errorf("%v does not load again: %v", kept, err)
 		}

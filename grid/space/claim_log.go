@@ -20,10 +20,8 @@ const (
 	claimFieldBytes = 64
 )
 
-// EditsClaim reports whether a change only extends a claim, or turns it into a delay. The entry was hidden before.
-//
-// Deprecated: It is internal to the grid.
-func (c *Change) EditsClaim() bool {
+// editsClaim reports whether a change only extends a claim, or turns it into a delay. The entry was hidden before.
+func (c *Change) editsClaim() bool {
 	d := decoder{b: c.claimField()}
 	return len(d.b) > 0 && Seq(d.uvarint()) != c.Seq
 }
@@ -57,15 +55,13 @@ func (p *Partition) logsEdit(x *effect) bool {
 	return x.edit != 0 && x.ends == 0 && p.Level() >= LevelSharedCalls
 }
 
-// ClaimSet is the claims and delays of one partition, rebuilt from a snapshot and the changes after it. The zero value is empty.
-//
-// Deprecated: It is internal to the grid.
-type ClaimSet struct {
+// claimSet is the claims and delays of one partition, rebuilt from a snapshot and the changes after it. The zero value is empty.
+type claimSet struct {
 	byEntry map[heldEntry]claimEdit
 }
 
-// Add adds a result of [Snapshot.EncodeClaims]. It copies what it keeps.
-func (s *ClaimSet) Add(claims []byte) error {
+// Add adds a result of Snapshot.encodeClaims. It copies what it keeps.
+func (s *claimSet) Add(claims []byte) error {
 	for d := (decoder{b: claims}); len(d.b) > 0; {
 		number, c, value := d.claim()
 		if d.failed {
@@ -77,7 +73,7 @@ func (s *ClaimSet) Add(claims []byte) error {
 }
 
 // Apply follows a change. It copies what it keeps.
-func (s *ClaimSet) Apply(c *Change) error {
+func (s *claimSet) Apply(c *Change) error {
 	switch d := (decoder{b: c.claimField()}); {
 	case len(d.b) > 0:
 		number, claim, value := d.claim()
@@ -93,7 +89,7 @@ func (s *ClaimSet) Apply(c *Change) error {
 	return nil
 }
 
-func (s *ClaimSet) put(x claimEdit) {
+func (s *claimSet) put(x claimEdit) {
 	if s.byEntry == nil {
 		s.byEntry = map[heldEntry]claimEdit{}
 	}
@@ -101,8 +97,8 @@ func (s *ClaimSet) put(x claimEdit) {
 	s.byEntry[heldEntry{x.claim.space, x.claim.order}] = x
 }
 
-// Encode returns all claims, for [CarriedClaims].
-func (s *ClaimSet) Encode() []byte {
+// Encode returns all claims, for carriedClaims.
+func (s *claimSet) Encode() []byte {
 	claims, _ := encodeClaims(slices.Collect(maps.Values(s.byEntry)), math.MaxInt)
 	return claims
 }
@@ -120,8 +116,8 @@ func encodeClaims(all []claimEdit, size int) (claims []byte, next Seq) {
 	return claims, 0
 }
 
-// EncodeClaims is [Partition.EncodeClaims] for one space at the cut. It has the delays of the included transactions too.
-func (s *Snapshot) EncodeClaims(id ID, after Seq, size int) (claims []byte, next Seq) {
+// encodeClaims is Partition.encodeClaims for one space at the cut. It has the delays of the included transactions too.
+func (s *Snapshot) encodeClaims(id ID, after Seq, size int) (claims []byte, next Seq) {
 	x := s.all()[id]
 	if x == nil {
 		return nil, 0

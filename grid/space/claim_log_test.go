@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // The claims of a snapshot and the changes after it give the partition's table of claims, after each command.
@@ -16,10 +17,11 @@ func TestChangesRebuildTheClaims(t *testing.T) {
 	s, draw := newestStage(t), rand.New(rand.NewPCG(1, 2))
 	s.must(space.LevelCommand(space.LevelSharedCalls))
 	tokens, longest := map[string]space.Token{}, 0
-	var set space.ClaimSet
+	set := private.Space.NewClaimSet()
 	for i := range 2000 {
 		if i%500 == 250 {
-			set = claimsOf(t, snapshotOf(s.p))
+			set = private.Space.NewClaimSet()
+			addClaims(t, set.Add, snapshotOf(s.p))
 		}
 		key, lease, before := strconv.Itoa(draw.IntN(12)), time.Duration(draw.IntN(200)), s.p.Changelog().Last()
 		claim, held := on(space.OpClaim, key), space.Op{Token: tokens[key], Lease: lease}
@@ -35,7 +37,7 @@ func TestChangesRebuildTheClaims(t *testing.T) {
 				t.Fatalf("change %+v: %v", changes[j], err)
 			}
 		}
-		want, _ := s.p.EncodeClaims(0, math.MaxInt)
+		want, _ := private.Space.EncodeClaims(s.p, 0, math.MaxInt)
 		if longest = max(longest, len(want)); !bytes.Equal(set.Encode(), want) {
 			t.Fatalf("after %+v, the claims are %v, want %v", ops, set.Encode(), want)
 		}
@@ -45,16 +47,15 @@ func TestChangesRebuildTheClaims(t *testing.T) {
 	}
 }
 
-// claimsOf reads the claims of the space 1, one in each page.
-func claimsOf(t *testing.T, snap *space.Snapshot) (set space.ClaimSet) {
+// addClaims adds the claims of the space 1 to a set, one in each page.
+func addClaims(t *testing.T, add func(page []byte) error, snap *space.Snapshot) {
 	for after, more := space.Seq(0), true; more; more = after != 0 {
 		var page []byte
-		page, after = snap.EncodeClaims(1, after, 1)
-		if err := set.Add(page); err != nil {
+		page, after = private.Space.EncodeSnapshotClaims(snap, 1, after, 1)
+		if err := add(page); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return set
 }
 
 // A snapshot that includes a transaction has the delay which that has moved, and not the one before.
@@ -66,8 +67,9 @@ func TestASnapshotHasTheDelaysOfIncludedTransactions(t *testing.T) {
 	if err := snap.Include(map[space.TxnID]bool{txn(1): true}); err != nil {
 		t.Fatal(err)
 	}
-	set := claimsOf(t, snap)
-	want, _ := s.p.EncodeClaims(0, math.MaxInt)
+	set := private.Space.NewClaimSet()
+	addClaims(t, set.Add, snap)
+	want, _ := private.Space.EncodeClaims(s.p, 0, math.MaxInt)
 	if included := snap.Info.Included; len(want) == 0 || !bytes.Equal(set.Encode(), want) || included[len(included)-1] != s.p.Changelog().Last() {
 		t.Errorf("the claims are %v, want %v, with the changes %v", set.Encode(), want, included)
 	}
@@ -93,7 +95,7 @@ func TestLoggingClaimsNeedsItsLevel(t *testing.T) {
 func FuzzClaimSet(f *testing.F) {
 	f.Add(append(encodedClaim(11, 1, 1), encodedClaim(12, 1, 2)...))
 	f.Fuzz(func(t *testing.T, claims []byte) {
-		var set, again space.ClaimSet
+		set, again := private.Space.NewClaimSet(), private.Space.NewClaimSet()
 		if set.Add(claims) == nil && (again.Add(set.Encode()) != nil || len(again.Encode()) != len(set.Encode())) {
 			t.Errorf("%v is not read again", set.Encode())
 		}

@@ -29,7 +29,7 @@ func (p *Partition) Zero() int64 { return p.wall - int64(p.wallAt) }
 // their times must not lie before the start of the clock. From LevelSharedCalls on, so does a delay.
 // Only the goroutine that applies may call it.
 func (p *Partition) Leased() bool {
-	if p.Level() >= LevelSharedCalls && p.Delayed() {
+	if p.Level() >= LevelSharedCalls && p.delayed() {
 		return true
 	}
 	for _, sp := range p.active.expiring {
@@ -52,10 +52,8 @@ func (p *Partition) Leased() bool {
 	return false
 }
 
-// Delayed reports whether any entry waits for the end of a delay. Only the goroutine that applies may call it.
-//
-// Deprecated: It is internal to the grid.
-func (p *Partition) Delayed() bool { return len(p.claims.delayed) > 0 }
+// delayed reports whether any entry waits for the end of a delay. Only the goroutine that applies may call it.
+func (p *Partition) delayed() bool { return len(p.claims.delayed) > 0 }
 
 func (p *Partition) applyClock(o *Op) Code {
 	d := decoder{b: o.Value}

@@ -20,7 +20,7 @@ type indexedColumns struct {
 
 func (d *Definition) columnsIn(x Index) (columns indexedColumns) {
 	for i, path := range x.Fields {
-		column, sorts := d.Column(path), x.Ordered && i == len(x.Fields)-1
+		column, sorts := d.column(path), x.Ordered && i == len(x.Fields)-1
 		if sorts || column.IsFloat() || column.IsPart { // other equal values have one stored form
 			columns.casts[i] = column.Cast()
 		}
@@ -34,7 +34,7 @@ func (x *fieldIndex) holdsKeys() bool { return x.decimals != 0 || x.columns != i
 
 // serves reports whether an ordered index has all entries of a sort by its last field, under the keys of that sort.
 func (x *fieldIndex) serves(s *Sort) bool {
-	return x.ordersDecimals() == s.Decimal && x.columns.casts[len(x.Fields)-1] == s.cast() && (x.columns.absentIsNull || !s.NullsLast)
+	return x.ordersDecimals() == s.Decimal && x.columns.casts[len(x.Fields)-1] == s.cast() && (x.columns.absentIsNull || !s.sql.NullsLast)
 }
 
 // castBound is bound for an index that holds the keys of a cast.
@@ -45,7 +45,7 @@ func (f *filter) castBound(path string, cast sqltype.Cast) (predicate.Bound, boo
 	if f.predicate == nil {
 		return predicate.Bound{}, false
 	}
-	return f.predicate.CastBound(path, cast)
+	return privatePredicate.CastBound(f.predicate, path, cast)
 }
 
 // An index has null at its first place, whatever the order. A walk with nulls last reads that place as a span of its
@@ -71,7 +71,7 @@ func isNullKey(hi, lo uint64) bool { return uint32(hi) == 0 && lo == 0 }
 
 // inSortOrder returns what stands for a key of an ordered index in comparisons.
 func (s *Sort) inSortOrder(t pairtree.Triple) pairtree.Triple {
-	if s.NullsLast && isNullKey(t[0], t[1]) {
+	if s.sql.NullsLast && isNullKey(t[0], t[1]) {
 		t[0], t[1] = t[0]|math.MaxUint32, math.MaxUint64
 	}
 	return t

@@ -17,15 +17,11 @@ func (f Field) mark() sqltype.Mark { return sqltype.Mark(f.Column) }
 
 func (f Field) isColumn() bool { return f.Column != "" }
 
-// HasColumns reports whether a field of the space is marked as a column: see Field.Column.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) HasColumns() bool { return slices.ContainsFunc(d.Fields, Field.isColumn) }
+// hasColumns reports whether a field of the space is marked as a column: see Field.Column.
+func (d *Definition) hasColumns() bool { return slices.ContainsFunc(d.Fields, Field.isColumn) }
 
-// Column describes the field at a path. It returns the zero value unless that is marked as a column, or is a part of a jsonb column.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) Column(path string) (column sqltype.Column) {
+// column describes the field at a path. It returns the zero value unless that is marked as a column, or is a part of a jsonb column.
+func (d *Definition) column(path string) (column sqltype.Column) {
 	for i := range d.Fields {
 		f := &d.Fields[i]
 		switch rest, within := strings.CutPrefix(path, f.Path); {
@@ -39,24 +35,20 @@ func (d *Definition) Column(path string) (column sqltype.Column) {
 	return column
 }
 
-// BindColumns is the first step of BindCondition. It needs the parsed predicate, whose encoding does not tell
+// bindColumns is the first step of BindCondition. It needs the parsed predicate, whose encoding does not tell
 // `like 'a'` from `= 'a'`.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) BindColumns(p *predicate.Predicate) (*predicate.Predicate, error) {
-	if !d.HasColumns() {
+func (d *Definition) bindColumns(p *predicate.Predicate) (*predicate.Predicate, error) {
+	if !d.hasColumns() {
 		return p, nil
 	}
-	bound, err := p.WithColumns(d.Column)
+	bound, err := privatePredicate.WithColumns(p, d.column)
 	return bound, d.refuseBinding(err)
 }
 
-// Unmarked returns the definition without the marks of its columns, which may be d itself. Constraints are bound to it, so
+// unmarked returns the definition without the marks of its columns, which may be d itself. Constraints are bound to it, so
 // that marking a field changes no decision about a write.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) Unmarked() *Definition {
-	if !d.HasColumns() {
+func (d *Definition) unmarked() *Definition {
+	if !d.hasColumns() {
 		return d
 	}
 	unmarked := *d
@@ -85,7 +77,7 @@ func (f Field) markProblem() string {
 
 // appendMarks appends the numbered field for marks, if there are any.
 func (d *Definition) appendMarks(dst []byte) []byte {
-	if !d.HasColumns() {
+	if !d.hasColumns() {
 		return dst
 	}
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, fieldMarks), uint64(len(d.Fields)))
@@ -104,7 +96,7 @@ func readMarks(d *Definition, from *decoder) {
 			from.fail()
 		}
 	}
-	if !d.HasColumns() {
+	if !d.hasColumns() {
 		from.fail()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Marks survive the encoding of a definition, earlier releases do not see them, and a partition takes them from their level on.
@@ -19,7 +20,7 @@ func TestMarksInADefinition(t *testing.T) {
 	def := space.Definition{ID: 1, Name: "prices", Shape: space.ShapeFields, Fields: fields}
 	encoded := space.AppendDefinition(nil, &def)
 	got, err := space.DecodeDefinition(encoded)
-	if bare := got.Bare(); err != nil || !slices.Equal(got.Fields, fields) || bare.HasColumns() || !bytes.HasSuffix(encoded, []byte{57, 3, 3, 0, 1}) {
+	if bare := got.Bare(); err != nil || !slices.Equal(got.Fields, fields) || private.Space.HasColumns(&bare) || !bytes.HasSuffix(encoded, []byte{57, 3, 3, 0, 1}) {
 		t.Errorf("%x became %+v, %v", encoded, got.Fields, err)
 	}
 	for level, want := range map[space.Level]bool{space.LevelConstraints: false, space.LevelColumns: true} {
@@ -88,7 +89,8 @@ func markedPrices(t *testing.T) (l *priceList, ranks []int) {
 
 func (l *priceList) page(sort space.Sort, condition []byte) (keys []string, next []byte) {
 	l.Helper()
-	sort.By, sort.NullsLast, sort.Cast = "price", true, uint8(l.def.Column("price").Cast())
+	sort.By = "price"
+	*private.Space.SQLOrder(&sort) = sortbound.SQLOrder{NullsLast: true, Cast: uint8(private.Space.Column(&l.def, "price").Cast())}
 	r, err := space.NewRanking(sort)
 	if err != nil {
 		l.Fatal(err)
@@ -137,7 +139,7 @@ func TestNullsLastWalksTheIndex(t *testing.T) {
 // The bound of an ordered query keeps the order of its column.
 func TestBoundOfAColumn(t *testing.T) {
 	t.Parallel()
-	b := sortbound.Bound{By: "f", NullsLast: true, Cast: 2, Last: []byte("last")}
+	b := sortbound.Bound{By: "f", SQLOrder: sortbound.SQLOrder{NullsLast: true, Cast: 2}, Last: []byte("last")}
 	encoded := b.Append(nil)
 	if got, ok := sortbound.Parse(encoded); !ok || fmt.Sprint(got) != fmt.Sprint(b) || string(encoded) != "\x08\x01f\x02last" {
 		t.Errorf("%q became %+v", encoded, got)

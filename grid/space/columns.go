@@ -6,11 +6,11 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
-// fieldColumns is the numbered field of a definition that has Source.Columns.
+// fieldColumns is the numbered field of a definition that has Source.columns.
 const fieldColumns = 48
 
 // columnsChecksum is never 0.
-func (s *Source) columnsChecksum() Seq { return Seq(s.Columns.Checksum()) + 1 }
+func (s *Source) columnsChecksum() Seq { return Seq(s.columns.Checksum()) + 1 }
 
 // appendColumns appends the numbered field for columns, unless they are zero.
 func appendColumns(dst []byte, t columnrule.Table) []byte {

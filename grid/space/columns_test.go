@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // newTableSpace returns a loaded space of reader 7 with these columns.
@@ -18,7 +19,7 @@ func newTableSpace(t *testing.T, level space.Level, columns ...columnrule.Column
 	state := space.Definition{ID: 2, Name: "state", Shape: space.ShapeAny, Source: space.Source{ReadOnly: true}}
 	l.def.Source = space.Source{Reader: "shop", Number: 7, State: state.ID}
 	if columns != nil {
-		l.def.Source.Columns = columnrule.NewTable(1, columns)
+		private.Space.SetColumnRules(&l.def.Source, columnrule.NewTable(1, columns))
 	}
 	l.apply(space.DefineCommand(&state))
 	l.apply(space.DefineCommand(&l.def))
@@ -68,7 +69,7 @@ func TestMutationsFollowColumns(t *testing.T) {
 			l.send(l.row("k", c.before))
 		}
 		reply := l.apply(space.Command{Ops: []space.Op{{Code: space.OpChange, Space: 1, Kind: space.KindFields, Key: []byte("k"), Flags: space.FlagCreate, Mutations: ms}}})
-		value, err := l.def.Mutate([]byte("k"), space.KindFields, before, ms)
+		value, err := private.Space.Mutate(&l.def, []byte("k"), space.KindFields, before, ms)
 		if !errors.Is(err, c.code.Err()) || fmt.Sprint(err) != fmt.Sprint(reply.Err()) {
 			t.Errorf("%+v: %v, and in the partition %v", c, err, reply.Err())
 		}
@@ -84,7 +85,7 @@ func TestPatches(t *testing.T) {
 	l.send(l.row("k", `{"a":1,"b":1,"c":1}`))
 	e := l.wantValue("k", `{"a":1,"b":1,"c":1}`)
 	one, two := l.json("1"), l.json("2")
-	patch := l.def.PatchOp(&e, []columnrule.Patch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
+	patch := private.Space.PatchOp(&l.def, &e, []columnrule.Patch{{Field: "a", Old: one, New: two}, {Field: "b", Old: one, New: two}, {Field: "c", Old: one}, {Field: "d", New: two}})
 	l.send(l.row("k", `{"a":1,"b":5,"c":1}`))
 	reply := l.apply(space.Command{Ops: []space.Op{patch}})
 	l.wantValue("k", `{"a":2,"b":5,"d":2}`)
@@ -105,20 +106,20 @@ func TestColumnsNeedTheirLevel(t *testing.T) {
 	columns := []columnrule.Column{{Field: "a", Rules: columnrule.Computed, Default: []byte{1}}, {Field: "b", Rules: columnrule.Renamed, NewName: "c"}}
 	l := newTableSpace(t, space.LevelTables, columns...)
 	def, err := space.DecodeDefinition(space.AppendDefinition(nil, &l.def))
-	if err != nil || def.Source.Columns.Version() != 1 || !reflect.DeepEqual(def.Source.Columns.List(), columns) {
-		t.Errorf("%+v, %v", def.Source.Columns.List(), err)
+	if err != nil || private.Space.ColumnRules(&def.Source).Version() != 1 || !reflect.DeepEqual(private.Space.ColumnRules(&def.Source).List(), columns) {
+		t.Errorf("%+v, %v", private.Space.ColumnRules(&def.Source).List(), err)
 	}
-	if code := l.send(def.CheckColumnsOp([]byte("k"))); code != space.OK {
+	if code := l.send(private.Space.CheckColumnsOp(&def, []byte("k"))); code != space.OK {
 		t.Errorf("the check of the same columns: %v", code)
 	}
-	if def.Source.Columns = columnrule.NewTable(2, columns); l.send(def.CheckColumnsOp([]byte("k"))) == space.OK {
+	if private.Space.SetColumnRules(&def.Source, columnrule.NewTable(2, columns)); l.send(private.Space.CheckColumnsOp(&def, []byte("k"))) == space.OK {
 		t.Error("the check of other columns has passed")
 	}
 
 	earlier := newTableSpace(t, space.LevelTables-1)
 	earlier.send(earlier.row("k", `{"a":1}`))
 	e := earlier.wantValue("k", `{"a":1}`)
-	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.send(def.PatchOp(&e, []columnrule.Patch{{Field: "d", New: []byte{1}}})) == space.OK {
+	if earlier.apply(space.DefineCommand(&def)).Code == space.OK || earlier.send(private.Space.PatchOp(&def, &e, []columnrule.Patch{{Field: "d", New: []byte{1}}})) == space.OK {
 		t.Error("an earlier level has taken columns or a patch")
 	}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
-// A client's write follows Source.Columns, so that its entry has what the row will have. The sink leaves a column
+// A client's write follows Source.columns, so that its entry has what the row will have. The sink leaves a column
 // with a default alone if the entry lacks its field. So an insert gets the default, and an update keeps the value.
 
 const awaitedHint = "nothing was written; try again in a moment (spacegrid reader status shows what the reader waits for)"
 
-// columnRules is the decoded Source.Columns of a space. In its methods, before is nil for a new entry.
+// columnRules is the decoded Source.columns of a space. In its methods, before is nil for a new entry.
 type columnRules []columnrule.Column
 
 // completed returns a value with the fields that it leaves out: those of the value before, or else the constant
@@ -82,12 +82,10 @@ func fieldError(code Code, d *Definition, key []byte, field, problem string) *Er
 	return explainedError(code, fmt.Sprintf("space %q: entry %q: field %s %s", d.Name, key, field, problem))
 }
 
-// Mutate is the function [Mutate] for an entry of this space. It also follows the defaults of a reader's table: a
+// mutate is the function [Mutate] for an entry of this space. It also follows the defaults of a reader's table: a
 // nil value starts with the constant ones, and a field that has yet to come back fails with CodeLoading.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) Mutate(key []byte, kind Kind, value []byte, ms []Mutation) ([]byte, error) {
-	rules := columnRules(d.Source.Columns.List())
+func (d *Definition) mutate(key []byte, kind Kind, value []byte, ms []Mutation) ([]byte, error) {
+	rules := columnRules(d.Source.columns.List())
 	if rules == nil || kind != KindFields {
 		return Mutate(kind, value, ms)
 	}
@@ -104,12 +102,10 @@ func (d *Definition) Mutate(key []byte, kind Kind, value []byte, ms []Mutation) 
 	return rules.completed(value, changed), nil
 }
 
-// Completed returns the value that an entry of a reader's table gets from a write: with the defaults and computed columns
+// completed returns the value that an entry of a reader's table gets from a write: with the defaults and computed columns
 // that it leaves out. before is nil for a new entry.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) Completed(before, value []byte) []byte {
-	return columnRules(d.Source.Columns.List()).completed(before, value)
+func (d *Definition) completed(before, value []byte) []byte {
+	return columnRules(d.Source.columns.List()).completed(before, value)
 }
 
 // mutateEntry is prepared.mutate for an entry of a space. If the entry does not exist, its value is the empty one.

@@ -76,7 +76,7 @@ const (
 	OpRead      OpCode = 7  // return the entry under Key
 	OpReadMatch OpCode = 8  // return the first Limit entries that match Template
 	OpClear     OpCode = 9  // remove up to Limit entries, those that match if there is a filter; see clear.go
-	OpRespond   OpCode = 10 // return Value, Limit and Match: the response of a handler, kept with the answer. With Txn: see [SharedResponse]
+	OpRespond   OpCode = 10 // return Value, Limit and Match: the response of a handler, kept with the answer. With Txn: see sharedResponse
 
 	OpClaim       OpCode = 11 // hide the entry under Key for Lease and return it
 	OpClaimMatch  OpCode = 12 // hide the first Limit entries that match for Lease and return them

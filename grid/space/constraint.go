@@ -2,7 +2,6 @@ package space
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -15,11 +14,6 @@ const (
 	fieldConstraints = 50
 	fieldKeyFields   = 51
 )
-
-// ReservationSpace has an entry for each value of a Unique constraint, which names the entry that holds it.
-//
-// Deprecated: It is internal to the grid.
-const ReservationSpace = "spacegrid.unique"
 
 // Limits of constraints. They share MaxExtraBytes with the other numbered fields of their space.
 const (
@@ -96,41 +90,34 @@ type Constraint struct {
 	Parent       string
 	ParentFields []string
 	OnDelete     DeleteAction
-	// The grid sets the rest. A later constraint of a space has a higher Number. Verified says that the entries that are
-	// older than the constraint meet it, and Violation names one that does not. Writes are checked either way.
-	Number    uint64
+	// The grid sets the rest. Verified says that the entries that are older than the constraint meet it, and Violation
+	// names one that does not. Writes are checked either way.
 	Verified  bool
 	Violation string
+
+	number uint64 // higher for a later constraint of the space
 }
 
-// SameRule reports whether two constraints are equal in all that a user gives.
-//
-// Deprecated: It is internal to the grid.
-func (c *Constraint) SameRule(other *Constraint) bool {
+// sameRule reports whether two constraints are equal in all that a user gives.
+func (c *Constraint) sameRule(other *Constraint) bool {
 	return bytes.Equal(c.appendRule(nil), other.appendRule(nil))
 }
 
-// SpansEntries reports whether the constraint is about several entries, so that only a transaction can check it.
-//
-// Deprecated: It is internal to the grid.
-func (c *Constraint) SpansEntries() bool {
+// spansEntries reports whether the constraint is about several entries, so that only a transaction can check it.
+func (c *Constraint) spansEntries() bool {
 	return c.Kind == Unique || c.Kind == ForeignKey || c.Kind == Referenced
 }
 
-// KeyNames returns the fields that spell the key of an entry, or nil if the space has none. Do not modify the result.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) KeyNames() []string {
+// keyNames returns the fields that spell the key of an entry, or nil if the space has none. Do not modify the result.
+func (d *Definition) keyNames() []string {
 	if d.Key != "" {
 		return []string{d.Key}
 	}
 	return d.KeyFields
 }
 
-// UniqueOn returns the Unique constraint without a condition that has the given fields in any order, or nil.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) UniqueOn(fields []string) *Constraint {
+// uniqueOn returns the Unique constraint without a condition that has the given fields in any order, or nil.
+func (d *Definition) uniqueOn(fields []string) *Constraint {
 	for i := range d.Constraints {
 		c := &d.Constraints[i]
 		if c.Kind == Unique && c.Condition == "" && len(c.Fields) == len(fields) &&
@@ -157,7 +144,7 @@ func (d *Definition) constraintProblem() string {
 	}
 	for i := range d.Constraints {
 		c := &d.Constraints[i]
-		if problem := cmp.Or(c.problem(), c.conditionProblem(d)); problem != "" {
+		if problem := c.problem(); problem != "" {
 			return fmt.Sprintf("constraint %q: %s", c.Name, problem)
 		}
 		if c.Kind != Referenced && slices.ContainsFunc(d.Constraints[:i], func(o Constraint) bool { return o.Name == c.Name && o.Kind != Referenced }) {
@@ -186,25 +173,28 @@ func (c *Constraint) problem() string {
 		return "it has as many fields as it refers to"
 	case c.NullsEqual && c.Kind != Unique:
 		return "only a unique constraint takes nulls as equal"
+	case c.Condition != "" && c.Kind != Check && c.Kind != Unique:
+		return "only a check or a unique constraint has a condition"
 	}
 	return ""
 }
 
-func (c *Constraint) conditionProblem(d *Definition) string {
-	switch {
-	case c.Condition == "" && c.Kind != Check:
-		return ""
-	case c.Kind != Check && c.Kind != Unique:
-		return "only a check or a unique constraint has a condition"
+// validateConditions is the rest of Validate after validateSettings.
+func (d *Definition) validateConditions() error {
+	for i := range d.Constraints {
+		c := &d.Constraints[i]
+		if c.Condition == "" && c.Kind != Check {
+			continue
+		}
+		holds, err := d.parseCondition(c.Condition)
+		if err == nil {
+			_, err = predicate.Not(holds)
+		}
+		if err != nil {
+			return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: constraint %q: %v", d.Name, c.Name, err)}
+		}
 	}
-	holds, err := d.ParseCondition(c.Condition)
-	if err == nil {
-		_, err = predicate.Not(holds)
-	}
-	if err != nil {
-		return err.Error()
-	}
-	return ""
+	return nil
 }
 
 func namesOK(names []string) bool {
@@ -233,7 +223,7 @@ func (d *Definition) appendConstraints(dst []byte) []byte {
 		var b []byte
 		for i := range d.Constraints {
 			c := &d.Constraints[i]
-			b = appendString(append(binary.AppendUvarint(c.appendRule(b), c.Number), boolByte(c.Verified)), c.Violation)
+			b = appendString(append(binary.AppendUvarint(c.appendRule(b), c.number), boolByte(c.Verified)), c.Violation)
 		}
 		dst = appendBytes(binary.AppendUvarint(dst, fieldConstraints), b)
 	}
@@ -263,7 +253,7 @@ func (d *decoder) constraints() (list []Constraint) {
 		c := Constraint{Name: d.string(), Kind: ConstraintKind(d.u8()), NullsEqual: d.u8() == 1, OnDelete: DeleteAction(d.u8())}
 		c.Fields, c.Condition, c.Length = d.names(), d.string(), int(d.varint())
 		c.Parent, c.ParentFields = d.string(), d.names()
-		c.Number, c.Verified, c.Violation = d.uvarint(), d.u8() == 1, d.string()
+		c.number, c.Verified, c.Violation = d.uvarint(), d.u8() == 1, d.string()
 		list = append(list, c)
 	}
 	return list
@@ -276,11 +266,9 @@ func (d *decoder) names() (names []string) {
 	return names
 }
 
-// CheckConstraint reports a constraint that could never refuse anything, because the space declares its fields and
+// checkConstraint reports a constraint that could never refuse anything, because the space declares its fields and
 // it names another, or compares one with a value of another type. The error is an *Error.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) CheckConstraint(c *Constraint) error {
+func (d *Definition) checkConstraint(c *Constraint) error {
 	for _, name := range c.Fields {
 		if _, known := d.typeAt(quotedStep(name)); !known && d.ListsFields() && !slices.Contains(d.KeyFields, name) {
 			return d.refuseFilter(fmt.Sprintf("field %s is not declared", name))
@@ -289,7 +277,7 @@ func (d *Definition) CheckConstraint(c *Constraint) error {
 	if c.Condition == "" {
 		return nil
 	}
-	holds, err := d.ParseCondition(c.Condition)
+	holds, err := d.parseCondition(c.Condition)
 	if err != nil {
 		return err
 	}

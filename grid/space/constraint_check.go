@@ -12,7 +12,7 @@ import (
 )
 
 // A partition checks the constraints that are about one entry. Those that span entries need other partitions, so a
-// transaction checks them, and marks its writes: Op.Target is the ConstraintNumber of the definition that it has used.
+// transaction checks them, and marks its writes: Op.Target is the constraintNumber of the definition that it has used.
 // The partition refuses an operation that needs such a check and has no mark, and fails one with an outdated mark as a
 // conflict. So no route and no older client can get past a constraint.
 
@@ -21,10 +21,8 @@ const (
 	uncheckedHint   = "nothing was written; write or delete by key, or in a transaction, which needs a client of version 0.7 or later"
 )
 
-// EntryChecks are the constraints of a space that are about one entry, ready for use.
-//
-// Deprecated: It is internal to the grid.
-type EntryChecks []entryCheck
+// entryChecks are the constraints of a space that are about one entry, ready for use.
+type entryChecks []entryCheck
 
 type entryCheck struct {
 	Constraint
@@ -33,17 +31,15 @@ type entryCheck struct {
 	typed         []string
 }
 
-// EntryChecks parses the conditions of a valid definition, so keep the result.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) EntryChecks() (checks EntryChecks) {
+// entryChecks parses the conditions of a valid definition, so keep the result.
+func (d *Definition) entryChecks() (checks entryChecks) {
 	for _, c := range d.Constraints {
-		if c.SpansEntries() {
+		if c.spansEntries() {
 			continue
 		}
 		check := entryCheck{Constraint: c}
 		if c.Kind == Check {
-			check.holds, _ = d.ParseCondition(c.Condition) // Validate has parsed it
+			check.holds, _ = d.parseCondition(c.Condition) // Validate has parsed it
 			check.broken, _ = predicate.Not(check.holds)
 			check.typed = slices.DeleteFunc(check.holds.Paths(), func(path string) bool {
 				return !slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == path && (f.Type != predicate.Any || f.SQL != "") })
@@ -54,23 +50,21 @@ func (d *Definition) EntryChecks() (checks EntryChecks) {
 	return checks
 }
 
-// ParseCondition returns the condition of a constraint, bound to the declared fields.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) ParseCondition(text string) (*predicate.Predicate, error) {
+// parseCondition returns the condition of a constraint, bound to the declared fields.
+func (d *Definition) parseCondition(text string) (*predicate.Predicate, error) {
 	p, err := predicate.Parse(text)
 	if err != nil {
 		return nil, err
 	}
-	return d.Unmarked().BindCondition(p)
+	return d.unmarked().BindCondition(p)
 }
 
-// Violation returns the error for the first constraint that the fields of an entry break, or nil. It does not
+// violation returns the error for the first constraint that the fields of an entry break, or nil. It does not
 // quote them, because the writer may have no right to read them.
-func (checks EntryChecks) Violation(spaceName string, key, fields []byte) *Error {
+func (checks entryChecks) violation(spaceName string, key, fields []byte) *Error {
 	for i := range checks {
 		if problem := checks[i].problem(fields); problem != "" {
-			return (&ConstraintError{Space: spaceName, Name: checks[i].Name, Kind: checks[i].Kind}).Because("entry %.128q %s", key, problem)
+			return (&ConstraintError{Space: spaceName, Name: checks[i].Name, Kind: checks[i].Kind}).because("entry %.128q %s", key, problem)
 		}
 	}
 	return nil
@@ -128,23 +122,19 @@ func typeOfValue(value []byte, path string) predicate.Type {
 	return predicate.Map
 }
 
-// ConstraintNumber returns the highest Number of the constraints, and 1 if there are none.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) ConstraintNumber() uint64 {
+// constraintNumber returns the highest number of the constraints, and 1 if there are none.
+func (d *Definition) constraintNumber() uint64 {
 	number := uint64(1)
 	for i := range d.Constraints {
-		number = max(number, d.Constraints[i].Number)
+		number = max(number, d.Constraints[i].number)
 	}
 	return number
 }
 
-// NeedsTransaction reports whether an operation might break a constraint that spans entries.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) NeedsTransaction(o *Op) bool {
+// needsTransaction reports whether an operation might break a constraint that spans entries.
+func (d *Definition) needsTransaction(o *Op) bool {
 	for i := range d.Constraints {
-		if c := &d.Constraints[i]; c.SpansEntries() && !d.Source.ReadOnly && (c.concerns(o) || d.Source.Number != 0 && o.Code == OpRenew && o.Lease > 0) {
+		if c := &d.Constraints[i]; c.spansEntries() && !d.Source.ReadOnly && (c.concerns(o) || d.Source.Number != 0 && o.Code == OpRenew && o.Lease > 0) {
 			return true
 		}
 	}
@@ -173,10 +163,8 @@ func (c *Constraint) mentions(m Mutation) bool {
 	return slices.Contains(c.Fields, m.Field) || c.Condition != "" && strings.Contains(c.Condition, strings.ReplaceAll(m.Field, `"`, `""`))
 }
 
-// Unchecked reports whether a partition has refused the operation because it needs a transaction.
-//
-// Deprecated: It is internal to the grid.
-func (r *Result) Unchecked() bool {
+// unchecked reports whether a partition has refused the operation because it needs a transaction.
+func (r *Result) unchecked() bool {
 	return r.explained() && strings.HasSuffix(string(r.Entries[0].Value), uncheckedDetail)
 }
 
@@ -184,29 +172,27 @@ func (r *Result) Unchecked() bool {
 func (p *Partition) checkMark(sp *entries, o *Op) Code {
 	marked := o.Target != 0 && o.Wait == 0 && (o.Code == OpWrite || o.Code == OpTake || o.Code == OpAck)
 	switch {
-	case !sp.def.NeedsTransaction(o):
+	case !sp.def.needsTransaction(o):
 		return OK
 	case !marked:
 		return p.explain(explainedError(CodeInvalid, fmt.Sprintf("space %q %s", sp.def.Name, uncheckedDetail)))
-	case o.Target < sp.def.ConstraintNumber():
+	case o.Target < sp.def.constraintNumber():
 		return CodeConflict
 	}
 	return OK
 }
 
-// ProbeConstraints returns a read that fails with CodeLocked until a partition enforces the constraints of d for every
+// probeConstraints returns a read that fails with CodeLocked until a partition enforces the constraints of d for every
 // write that it has yet to install.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) ProbeConstraints() Op {
-	return Op{Code: OpReadJobs, Space: d.ID, Mode: ModeUpdate, Match: Seq(d.ConstraintNumber())}
+func (d *Definition) probeConstraints() Op {
+	return Op{Code: OpReadJobs, Space: d.ID, Mode: ModeUpdate, Match: Seq(d.constraintNumber())}
 }
 
 func (o *Op) probesConstraints() bool { return o.Code == OpReadJobs && o.Mode == ModeUpdate }
 
-// prepareProbe answers ProbeConstraints. A prepared write may have been checked against an earlier definition.
+// prepareProbe answers probeConstraints. A prepared write may have been checked against an earlier definition.
 func (p *Partition) prepareProbe(sp *entries, o *Op) Code {
-	if sp.def.ConstraintNumber() < uint64(o.Match) {
+	if sp.def.constraintNumber() < uint64(o.Match) {
 		return CodeLocked
 	}
 	for k, l := range p.txns.locks {
@@ -241,10 +227,8 @@ func (p *Partition) checkHidden(sp *entries, f *filter) Code {
 	return OK
 }
 
-// CountMutations returns the Result.Count of an OpChange of fields that succeeds.
-//
-// Deprecated: It is internal to the grid.
-func CountMutations(fields []byte, ms []Mutation) int {
+// countMutations returns the Result.Count of an OpChange of fields that succeeds.
+func countMutations(fields []byte, ms []Mutation) int {
 	if fields == nil {
 		fields = emptyValue(KindFields)
 	}

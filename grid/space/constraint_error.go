@@ -35,13 +35,11 @@ func (e *ConstraintError) Error() string {
 	return fmt.Sprintf("%s constraint %q of space %q", e.Kind, e.Name, e.Space)
 }
 
-// Because returns the error of a write that breaks the constraint, with the reason in words.
+// because returns the error of a write that breaks the constraint, with the reason in words.
 //
 // Its detail begins with the text of e. Results, replies and the refusals of handlers carry only a code and a
 // detail, so that is where [Error.As] finds the constraint in another process.
-//
-// Deprecated: It is internal to the grid.
-func (e *ConstraintError) Because(format string, args ...any) *Error {
+func (e *ConstraintError) because(format string, args ...any) *Error {
 	return &Error{Code: CodeInvalid, Detail: e.Error() + ": " + fmt.Sprintf(format, args...), Hint: constraintHint}
 }
 
@@ -64,7 +62,7 @@ func (e *Error) violates(kinds violated) bool {
 	return ok && (c.Kind == kinds[0] || c.Kind == kinds[1] || c.Kind == kinds[2])
 }
 
-// constraint is the inverse of Because.
+// constraint is the inverse of because.
 func (e *Error) constraint() (c ConstraintError, ok bool) {
 	word, rest, _ := strings.Cut(e.Detail, " constraint ")
 	for kind := Unique; kind < Referenced; kind++ {

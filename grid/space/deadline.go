@@ -1,11 +1,11 @@
 package space
 
-// maxClaimsExamined bounds the claims of other spaces that NextDeadlineIn passes over.
+// maxClaimsExamined bounds the claims of other spaces that nextDeadlineIn passes over.
 const maxClaimsExamined = 16
 
-// NextDeadlineIn returns a time before which no lease or claim ends in the selected spaces, or Never if they have none. It may be
-// earlier than the first that does. Only the goroutine that applies may call it. Applications do not need it.
-func (p *Partition) NextDeadlineIn(selected func(ID) bool) Time {
+// nextDeadlineIn returns a time before which no lease or claim ends in the selected spaces, or Never if they have none. It may be
+// earlier than the first that does. Only the goroutine that applies may call it.
+func (p *Partition) nextDeadlineIn(selected func(ID) bool) Time {
 	next := Never
 	lower := func(d uint64) {
 		if next == Never || Time(d) < next {

@@ -25,13 +25,13 @@ func (d *Definition) BindFilter(template, condition []byte) (boundTemplate, boun
 
 // BindCondition is BindFilter for a parsed predicate, whose constants still have all their digits.
 func (d *Definition) BindCondition(p *predicate.Predicate) (*predicate.Predicate, error) {
-	bound, err := d.BindColumns(p)
+	bound, err := d.bindColumns(p)
 	if err != nil {
 		return nil, err
 	}
 	bound, err = bound.WithDecimals(d.declaresDecimal)
-	if err == nil && d.HasSQLTypes() {
-		bound, err = bound.WithSQLTypes(d.SQLType)
+	if err == nil && d.hasSQLTypes() {
+		bound, err = privatePredicate.WithSQLTypes(bound, d.sqlTypeAt)
 	}
 	return bound, d.refuseBinding(err)
 }
@@ -88,7 +88,7 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 			}
 			continue
 		}
-		if cast := d.Column(path).Cast(); cast.IsFloat() { // a template has values of the column's type
+		if cast := d.column(path).Cast(); cast.IsFloat() { // a template has values of the column's type
 			v = cast.Key(nil, v)
 		}
 		value, err := msgp.Decode(v)
@@ -120,9 +120,9 @@ func (d *Definition) bindTemplate(template []byte) (rest []byte, tests []*predic
 
 // templateValue returns the bytes that a field has if it equals a value, and false if that takes a predicate.
 func (d *Definition) templateValue(path string, v []byte) ([]byte, bool) {
-	t := sqltype.Type(d.SQLType(path))
+	t := sqltype.Type(d.sqlTypeAt(path))
 	stored, err := t.Constant(v)
-	column := d.Column(path)
+	column := d.column(path)
 	return stored, err == nil && t.Comparable() && !d.declaresDecimal(path) && column.Comparable() && !column.IsFloat()
 }
 
@@ -133,7 +133,7 @@ func (p *Partition) boundFilter(sp *entries, template, condition []byte) (boundT
 		if t, c, err := sp.def.bindFilter(template, condition, p.predicates.decode); err == nil {
 			return t, c
 		}
-		if t, c, err := sp.def.Unmarked().bindFilter(template, condition, p.predicates.decode); err == nil {
+		if t, c, err := sp.def.unmarked().bindFilter(template, condition, p.predicates.decode); err == nil {
 			return t, c
 		}
 	}

@@ -80,6 +80,6 @@ func (sp *entries) scanLimit() int {
 // the order of an enum, whose index has that of texts. The same holds where an index has the keys of a column.
 func (sp *entries) sortsIndexedAsText(s *Sort) bool {
 	return !s.Decimal && slices.ContainsFunc(sp.indexes, func(x *fieldIndex) bool {
-		return x.Ordered && (!x.serves(s) || s.Enum != "") && x.last() == s.By
+		return x.Ordered && (!x.serves(s) || s.sql.Enum != "") && x.last() == s.By
 	})
 }

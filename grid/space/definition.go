@@ -228,99 +228,111 @@ const StoreSink SinkID = 1
 
 // Validate reports what is wrong with d, or nil.
 func (d *Definition) Validate() error {
-	bad := func(format string, args ...any) error {
-		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: ", d.Name) + fmt.Sprintf(format, args...)}
+	if err := d.validateSettings(); err != nil {
+		return err
 	}
+	return d.validateConditions()
+}
+
+// validateSettings is Validate for all but the conditions of constraints, so it does not link their parser into a program.
+func (d *Definition) validateSettings() error {
+	if problem := d.settingsProblem(); problem != "" {
+		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, problem)}
+	}
+	return nil
+}
+
+func (d *Definition) settingsProblem() string {
 	switch {
 	case d.Name == "" || len(d.Name) > MaxNameBytes:
-		return bad("a name has 1 to %d bytes", MaxNameBytes)
+		return fmt.Sprintf("a name has 1 to %d bytes", MaxNameBytes)
 	case !nameOK(d.Name):
-		return bad("a name has letters, digits, '_', '-', '.' only and begins with a letter or digit")
+		return "a name has letters, digits, '_', '-', '.' only and begins with a letter or digit"
 	case d.Shape > ShapeBytes:
-		return bad("unknown shape %d", d.Shape)
+		return fmt.Sprintf("unknown shape %d", d.Shape)
 	case d.Lease < 0, d.ClaimLease < 0:
-		return bad("a lease must not be negative")
+		return "a lease must not be negative"
 	case d.ClaimLease > MaxClaimLease:
-		return bad("a claim lasts at most %v", MaxClaimLease)
+		return fmt.Sprintf("a claim lasts at most %v", MaxClaimLease)
 	case d.MaxAttempts < 0 || d.MaxAttempts > MaxAttempts:
-		return bad("the attempts are 0 (no limit) to %d", MaxAttempts)
+		return fmt.Sprintf("the attempts are 0 (no limit) to %d", MaxAttempts)
 	case d.MaxAttempts > 0 && (d.DeadLetter == 0 || d.DeadLetter == d.ID):
-		return bad("a limit on attempts needs another space for what exceeds it")
+		return "a limit on attempts needs another space for what exceeds it"
 	case len(d.Extra) > 0 && !extraOK(d.Extra):
-		return bad("its numbered fields do not read, or have more than %d bytes", MaxExtraBytes)
+		return fmt.Sprintf("its numbered fields do not read, or have more than %d bytes", MaxExtraBytes)
 	case d.distributionProblem() != "":
-		return bad("%s", d.distributionProblem())
+		return d.distributionProblem()
 	case d.evictionProblem() != "":
-		return bad("%s", d.evictionProblem())
+		return d.evictionProblem()
 	case d.Together && (d.Mode != Partitioned || d.Routing != "" || d.Archives() || d.DeadLetter != 0):
-		return bad("a space whose keys are kept together has no other mode, routing field, dead letters, or memory limit without an eviction policy")
+		return "a space whose keys are kept together has no other mode, routing field, dead letters, or memory limit without an eviction policy"
 	case d.MemoryLimit < 0:
-		return bad("a memory limit must not be negative")
+		return "a memory limit must not be negative"
 	case d.Archives() && d.Group != "":
-		return bad("a space whose entries are handed out in order has no memory limit: all of a group have to be there")
+		return "a space whose entries are handed out in order has no memory limit: all of a group have to be there"
 	case len(d.Group) > MaxNameBytes, len(d.Routing) > MaxNameBytes:
-		return bad("a field name has at most %d bytes", MaxNameBytes)
+		return fmt.Sprintf("a field name has at most %d bytes", MaxNameBytes)
 	case len(d.Indexes) > MaxIndexes:
-		return bad("at most %d indexes", MaxIndexes)
+		return fmt.Sprintf("at most %d indexes", MaxIndexes)
 	case len(d.Key) > MaxNameBytes:
-		return bad("the key field's name has at most %d bytes", MaxNameBytes)
+		return fmt.Sprintf("the key field's name has at most %d bytes", MaxNameBytes)
 	case d.Shape == ShapeBytes && (len(d.Indexes) > 0 || d.Key != "" || d.Group != "" || d.Routing != "" || len(d.Fields) > 0):
-		return bad("a space of opaque bytes has no fields to declare, index or take keys from")
+		return "a space of opaque bytes has no fields to declare, index or take keys from"
 	case len(d.Fields) > MaxFields:
-		return bad("at most %d declared fields", MaxFields)
+		return fmt.Sprintf("at most %d declared fields", MaxFields)
 	case d.aliasProblem() != "":
-		return bad("%s", d.aliasProblem())
+		return d.aliasProblem()
 	case d.constraintProblem() != "":
-		return bad("%s", d.constraintProblem())
-	case d.HasSQLTypes() && len(d.numberedFields()) > MaxExtraBytes:
-		return bad("its SQL types, limits and defaults take more than %d bytes; declare a long enum as unordered(name)", MaxExtraBytes)
-	case d.HasColumns() && len(d.numberedFields()) > MaxExtraBytes:
-		return bad("its columns, limits and defaults take more than %d bytes", MaxExtraBytes)
+		return d.constraintProblem()
+	case d.hasSQLTypes() && len(d.numberedFields()) > MaxExtraBytes:
+		return fmt.Sprintf("its SQL types, limits and defaults take more than %d bytes; declare a long enum as unordered(name)", MaxExtraBytes)
+	case d.hasColumns() && len(d.numberedFields()) > MaxExtraBytes:
+		return fmt.Sprintf("its columns, limits and defaults take more than %d bytes", MaxExtraBytes)
 	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
-		return bad("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
-	case d.Source.Columns != columnrule.Table{} && len(d.numberedFields()) > MaxExtraBytes:
-		return bad("the defaults of its columns and its decimal fields take more than %d bytes", MaxExtraBytes)
+		return fmt.Sprintf("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
+	case d.Source.columns != columnrule.Table{} && len(d.numberedFields()) > MaxExtraBytes:
+		return fmt.Sprintf("the defaults of its columns and its decimal fields take more than %d bytes", MaxExtraBytes)
 	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
-		return bad("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
+		return fmt.Sprintf("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
 	}
 	for i, f := range d.Fields {
 		switch {
 		case f.Path == "" || len(f.Path) > MaxNameBytes:
-			return bad("the path of a declared field has 1 to %d bytes", MaxNameBytes)
+			return fmt.Sprintf("the path of a declared field has 1 to %d bytes", MaxNameBytes)
 		case f.Type > predicate.Decimal:
-			return bad("field %s has the unknown type %d", f.Path, f.Type)
+			return fmt.Sprintf("field %s has the unknown type %d", f.Path, f.Type)
 		case f.sqlTypeProblem() != "":
-			return bad("field %s: %s", f.Path, f.sqlTypeProblem())
+			return fmt.Sprintf("field %s: %s", f.Path, f.sqlTypeProblem())
 		case f.markProblem() != "":
-			return bad("field %s: %s", f.Path, f.markProblem())
+			return fmt.Sprintf("field %s: %s", f.Path, f.markProblem())
 		case d.decimalProblem(f) != "":
-			return bad("field %s: %s", f.Path, d.decimalProblem(f))
+			return fmt.Sprintf("field %s: %s", f.Path, d.decimalProblem(f))
 		case slices.ContainsFunc(d.Fields[:i], func(g Field) bool { return g.Path == f.Path }):
-			return bad("field %s is declared twice", f.Path)
+			return fmt.Sprintf("field %s is declared twice", f.Path)
 		}
 	}
 	for i, x := range d.Indexes {
 		if x.Name == "" || len(x.Name) > MaxNameBytes || !nameOK(x.Name) {
-			return bad("index %d needs a name of letters and digits", i+1)
+			return fmt.Sprintf("index %d needs a name of letters and digits", i+1)
 		}
 		if len(x.Fields) == 0 || len(x.Fields) > MaxIndexFields {
-			return bad("index %q has 1 to %d fields", x.Name, MaxIndexFields)
+			return fmt.Sprintf("index %q has 1 to %d fields", x.Name, MaxIndexFields)
 		}
 		for j, f := range x.Fields {
 			if slices.Contains(strings.Split(f, "."), "") || len(f) > MaxNameBytes || slices.Contains(x.Fields[:j], f) {
-				return bad("index %q: field names are not empty, not longer than %d bytes and not repeated", x.Name, MaxNameBytes)
+				return fmt.Sprintf("index %q: field names are not empty, not longer than %d bytes and not repeated", x.Name, MaxNameBytes)
 			}
 		}
 		for _, y := range d.Indexes[:i] {
 			if y.Name == x.Name {
-				return bad("two indexes are named %q", x.Name)
+				return fmt.Sprintf("two indexes are named %q", x.Name)
 			}
 			if y.Ordered == x.Ordered && slices.Equal(y.Fields, x.Fields) {
-				return bad("index %q repeats index %q", x.Name, y.Name)
+				return fmt.Sprintf("index %q repeats index %q", x.Name, y.Name)
 			}
 		}
 	}
-	return nil
+	return ""
 }
 
 // Clone returns a copy that shares nothing with d.

@@ -31,7 +31,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendIntField(b, fieldLargeHashes, int64(boolByte(d.LargeHashes)))
 	b = appendIntField(b, fieldTogether, int64(boolByte(d.Together)))
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
-	b = appendColumns(d.appendEviction(b), d.Source.Columns)
+	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
 	return append(b, d.Extra...)
 }
@@ -69,7 +69,7 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 		case fieldLimits:
 			d.Source.Limits = readLimits(&value)
 		case fieldColumns:
-			d.Source.Columns = readColumns(&value)
+			d.Source.columns = readColumns(&value)
 		case fieldConstraints:
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
@@ -92,11 +92,11 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
-	case d.HasColumns():
+	case d.hasColumns():
 		return LevelColumns
-	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.HasSQLTypes(), len(d.Aliases) > 0:
+	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.hasSQLTypes(), len(d.Aliases) > 0:
 		return LevelConstraints
-	case d.Source.Columns != columnrule.Table{}:
+	case d.Source.columns != columnrule.Table{}:
 		return LevelTables
 	case d.Evict != EvictToArchive:
 		return LevelEviction

@@ -27,7 +27,7 @@ func (p *Partition) takesDirectly(ops []Op) bool {
 		if sp := p.space(ops[i].Space); sp == nil || sp.archives() || sp.def.Mode != Partitioned || sp.def.Source.ReadOnly || sp.def.Source.OnMiss || !ops[i].direct() || ops[i].validate(p.predicates.decode, p.prep.requests.Decode) != nil {
 			return false
 		}
-		if ops[i].Code == OpStructure && p.Level() < LevelStructures || p.space(ops[i].Space).def.NeedsTransaction(&ops[i]) {
+		if ops[i].Code == OpStructure && p.Level() < LevelStructures || p.space(ops[i].Space).def.needsTransaction(&ops[i]) {
 			return false
 		}
 	}

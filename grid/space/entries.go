@@ -24,8 +24,8 @@ type entries struct {
 	seed       maphash.Seed
 	converts   bool        // def.converts
 	limits     []Limit     // def.Source.Limits
-	columns    columnRules // def.Source.Columns
-	checks     EntryChecks // def.EntryChecks
+	columns    columnRules // def.Source.columns
+	checks     entryChecks // def.entryChecks
 	// active is nil outside a partition. expiring and used say which of its lists have this space.
 	active         *activeSpaces
 	expiring, used bool
@@ -36,7 +36,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		def: def, table: arena.New(seed), nextOrder: 1, seed: seed,
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), converts: def.converts(),
-		limits: def.Source.Limits.List(), columns: def.Source.Columns.List(), checks: def.EntryChecks(), evicted: new(atomic.Uint64),
+		limits: def.Source.Limits.List(), columns: def.Source.columns.List(), checks: def.entryChecks(), evicted: new(atomic.Uint64),
 	}
 	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))

@@ -105,7 +105,7 @@ func (p *Partition) filter(template, pred []byte) (filter, Code) {
 // Deprecated: It is internal to the grid.
 func PredicateLevel(encoded []byte) Level {
 	switch {
-	case predicate.HasCasts(encoded):
+	case privatePredicate.HasCasts(encoded):
 		return LevelColumns
 	case predicate.HasDecimals(encoded):
 		return LevelDecimal

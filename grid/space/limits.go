@@ -22,9 +22,9 @@ const (
 	LimitFloat32                        // a number neither overflows a float of 32 bits nor becomes zero in it
 	LimitText                           // text has no NUL, and at most Max characters unless that is 0
 	LimitPadded                         // trailing blanks do not count for LimitText
-	LimitNamed                          // a violation is a *ConstraintError; it needs LevelConstraints
+	limitNamed                          // a violation is a *ConstraintError; it needs LevelConstraints
 
-	allLimitRules = LimitNamed<<1 - 1
+	allLimitRules = limitNamed<<1 - 1
 )
 
 // Limit says what the column behind a top-level field can hold.
@@ -65,7 +65,7 @@ func (l Limits) List() []Limit {
 	return decodeLimits(&decoder{b: []byte(l.encoded)})
 }
 
-// GobEncode implements gob.GobEncoder, so that a Definition stays encodable. Members send those in a cold start.
+// GobEncode implements gob.GobEncoder, so that a Definition stays encodable.
 func (l Limits) GobEncode() ([]byte, error) { return []byte(l.encoded), nil }
 
 // GobDecode implements gob.GobDecoder. It fails with a *CorruptError if b is malformed.

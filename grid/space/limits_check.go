@@ -56,7 +56,7 @@ func explainedError(code Code, detail string) *Error {
 // withinLimits checks the constraints and limits of one entry for the operation that is being prepared, whose result
 // gets the explanation.
 func (p *Partition) withinLimits(sp *entries, key []byte, kind Kind, value []byte) bool {
-	if err := sp.checks.Violation(sp.def.Name, key, value); err != nil {
+	if err := sp.checks.violation(sp.def.Name, key, value); err != nil {
 		p.explain(err)
 		return false
 	}
@@ -101,8 +101,8 @@ func exceededLimit(d *Definition, limits []Limit, key []byte, kind Kind, value [
 		default:
 			problem = l.problem(v)
 		}
-		if problem != "" && l.Rules&LimitNamed != 0 {
-			return l.violation(d.Name, !present || msgp.KindOf(v) == msgp.Nil).Because("entry %q: field %s %s", key, l.Field, problem).Detail
+		if problem != "" && l.Rules&limitNamed != 0 {
+			return l.violation(d.Name, !present || msgp.KindOf(v) == msgp.Nil).because("entry %q: field %s %s", key, l.Field, problem).Detail
 		}
 		if problem != "" {
 			return fmt.Sprintf("space %q: entry %q: field %s %s", d.Name, key, l.Field, problem)

@@ -1,10 +1,8 @@
 package space
 
-// ConstraintName returns the name under which a limit with LimitNamed reports a violation of a kind: NotNull, MaxLength, or
+// constraintName returns the name under which a limit with limitNamed reports a violation of a kind: NotNull, MaxLength, or
 // Check for the range of a column.
-//
-// Deprecated: It is internal to the grid.
-func (l *Limit) ConstraintName(spaceName string, kind ConstraintKind) string {
+func (l *Limit) constraintName(spaceName string, kind ConstraintKind) string {
 	suffix := "_range"
 	switch kind {
 	case NotNull:
@@ -24,5 +22,5 @@ func (l *Limit) violation(spaceName string, null bool) *ConstraintError {
 	case l.Rules&LimitText != 0 && l.Max > 0:
 		kind = MaxLength
 	}
-	return &ConstraintError{Space: spaceName, Name: l.ConstraintName(spaceName, kind), Kind: kind}
+	return &ConstraintError{Space: spaceName, Name: l.constraintName(spaceName, kind), Kind: kind}
 }

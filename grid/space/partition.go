@@ -22,6 +22,8 @@ import (
 //
 // Deprecated: It is internal to the grid.
 type Partition struct {
+	friendAccess
+
 	// These two come first: it is the line that Lookahead fetches.
 	spaces atomic.Pointer[spaces]
 	log    *Changelog

@@ -329,7 +329,7 @@ func (pr *prepared) room(o *Op) int {
 // has used up one of its budgets, rather than because of its own arguments or entry.
 func (pr *prepared) blocked(o *Op, code Code) bool {
 	if code != CodeTooLarge {
-		return code == CodeLocked || pr.results[len(pr.results)-1].Unchecked()
+		return code == CodeLocked || pr.results[len(pr.results)-1].unchecked()
 	}
 	return o.returns() && pr.returned >= maxReplyBytes ||
 		len(o.Mutations) > 0 && pr.mutated > maxMutated || pr.work.Exhausted() || pr.cut ||

@@ -21,54 +21,43 @@ const defaultSortBytes = 4 << 20
 // then by key. That is a total order over all partitions, and it depends on nothing but the entries, so a
 // position in it is valid on every replica.
 type Sort struct {
-	// By is the path of the field, with dots. Entries that lack it are left out, except with NullsLast. If By is
-	// empty, all entries have the same value.
+	// By is the path of the field, with dots. Entries that lack it are left out, unless it has a [Field.Column].
+	// If By is empty, all entries have the same value.
 	By string
 	// Descending reverses the whole order, including that of ties. It needs By.
 	Descending bool
 	// Decimal orders the values as decimal numbers. It needs LevelDecimal.
 	Decimal bool
-	// Enum is the SQL of a [Field] that is an enum, and orders the values by its labels. It needs LevelConstraints.
-	//
-	// Deprecated: It is internal to the grid.
-	Enum string
-	// NullsLast takes null for the greatest value, and an entry that lacks the field for null. The grid sets it for a
-	// [Field] with a Column, from LevelColumns on.
-	//
-	// Deprecated: It is internal to the grid.
-	NullsLast bool
-	// Cast, unless it is 0, says how the values of such a field are read.
-	//
-	// Deprecated: It is internal to the grid.
-	Cast uint8
 	// After is the position at which the previous page ended, from [Ranking.Page]. Empty is the start.
 	After []byte
 	// Limit is the maximum number of entries, at least 1.
 	Limit int
 	// Bytes ends the page with the entry at which keys and values reach this size. 0 means 4 MiB.
 	Bytes int
+
+	sql sortbound.SQLOrder
 }
 
 // hasKeys reports whether keys are ordered in place of the values.
-func (s *Sort) hasKeys() bool { return s.Decimal || s.Enum != "" || s.Cast != 0 }
+func (s *Sort) hasKeys() bool { return s.Decimal || s.sql.Enum != "" || s.sql.Cast != 0 }
 
-func (s *Sort) cast() sqltype.Cast { return sqltype.Cast(s.Cast) }
+func (s *Sort) cast() sqltype.Cast { return sqltype.Cast(s.sql.Cast) }
 
 // key returns the key of a value, for which it may use buffer.
 func (s *Sort) key(buffer, value []byte) []byte {
 	if s.Decimal {
 		return decimal.Key(buffer, value)
 	}
-	if s.Cast != 0 && s.Enum == "" {
+	if s.sql.Cast != 0 && s.sql.Enum == "" {
 		return s.cast().Key(buffer, value)
 	}
-	return sqltype.Type(s.Enum).AppendSortKey(buffer, value)
+	return sqltype.Type(s.sql.Enum).AppendSortKey(buffer, value)
 }
 
 // valueIn returns the value of the sort field, and false if the entry is left out.
 func (s *Sort) valueIn(fields []byte) ([]byte, bool) {
 	v, ok := s.cast().Locate(fields, s.By)
-	if !ok && s.NullsLast {
+	if !ok && s.sql.NullsLast {
 		return encodedNull, true
 	}
 	return v, ok
@@ -102,7 +91,7 @@ func NewRanking(s Sort) (*Ranking, error) {
 	if s.Limit < 1 || s.Bytes < 0 || s.Descending && s.By == "" {
 		return nil, &Error{Code: CodeInvalid, Detail: "a sorted page needs a positive limit, and a field if it is descending"}
 	}
-	if t := sqltype.Type(s.Enum); t != "" && (t.Kind() != sqltype.Enum || t.Check() != nil) {
+	if t := sqltype.Type(s.sql.Enum); t != "" && (t.Kind() != sqltype.Enum || t.Check() != nil) {
 		return nil, &Error{Code: CodeInvalid, Detail: "the enum of a sorted page is malformed"}
 	}
 	if !s.cast().Sorts() {
@@ -167,8 +156,7 @@ func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
 		return nil, false
 	}
 	r, err := NewRanking(Sort{
-		By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, Enum: bound.Enum, NullsLast: bound.NullsLast, Cast: bound.Cast,
-		After: bound.Last, Limit: 1,
+		By: bound.By, Descending: bound.Descending, Decimal: bound.Decimal, sql: bound.SQLOrder, After: bound.Last, Limit: 1,
 	})
 	return r, err == nil
 }
@@ -193,7 +181,7 @@ func (r *Ranking) compare(a, b *rankedEntry) int {
 	if r.sort.By != "" {
 		c = msgp.Compare(a.by, b.by)
 	}
-	if r.sort.NullsLast && (msgp.KindOf(a.by) == msgp.Nil || msgp.KindOf(b.by) == msgp.Nil) {
+	if r.sort.sql.NullsLast && (msgp.KindOf(a.by) == msgp.Nil || msgp.KindOf(b.by) == msgp.Nil) {
 		c = -c
 	}
 	if c == 0 {

@@ -75,7 +75,7 @@ func (s *rankSearch) run() Code {
 
 // sortedRoute returns the route through the ordered index of the sort field that has the most fields.
 func (s *rankSearch) sortedRoute() (best route, found bool) {
-	if s.ranking.sort.Enum != "" { // an index has the order of its texts
+	if s.ranking.sort.sql.Enum != "" { // an index has the order of its texts
 		return best, false
 	}
 	for _, x := range s.sp.indexes {
@@ -121,7 +121,7 @@ func (s *rankSearch) examineOrder(order uint64) bool {
 // it returns false at the scan limit.
 func (s *rankSearch) walk(r *route) (ok bool) {
 	sort, all := &s.ranking.sort, r.spans()
-	if sort.NullsLast {
+	if sort.sql.NullsLast {
 		all = withNullsLast(all)
 	}
 	spans, descending := slices.All(all), sort.Descending

@@ -62,7 +62,7 @@ type snapshotSpace struct {
 	locked     map[uint64]bool // by order: entries past their deadline that a lock kept alive
 
 	claims frozenClaims // of all spaces; empty if this one has none
-	delays ClaimSet     // of the overlay
+	delays claimSet     // of the overlay
 
 	// In the overlay, version 0 is a removal.
 	overlay      []Entry // ascending by order

@@ -32,17 +32,16 @@ type Source struct {
 	OnMiss bool
 	// Limits refuse the writes of clients that the table's columns could not hold.
 	Limits Limits
-	// Columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
-	//
-	// Deprecated: It is internal to the grid.
-	Columns columnrule.Table
+
+	// columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
+	columns columnrule.Table
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails
 // with CodeFenced. Users of a secured grid cannot send them.
 const (
 	// OpPutRow writes Value under Key, if the entry has version Match or Match is 0, and is absent or
-	// Mode is not ModeInsert. In a space with OnMiss it only updates what is in memory. See also [Definition.PatchOp].
+	// Mode is not ModeInsert. In a space with OnMiss it only updates what is in memory.
 	OpPutRow OpCode = 30
 	// OpDeleteRow removes the entry under Key, if there is one.
 	OpDeleteRow OpCode = 31

@@ -15,12 +15,10 @@ import (
 // patchDigestBytes is how much of a value's fingerprint a patch compares.
 const patchDigestBytes = 16
 
-// PatchOp returns a reader's operation that applies patches to an entry, and keeps its lease. It does nothing if the
+// patchOp returns a reader's operation that applies patches to an entry, and keeps its lease. It does nothing if the
 // entry has been removed since it was read. Result.Count is the number of fields that no longer had their Old value.
 // It fails with CodeClaimed while a claim hides the entry.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) PatchOp(e *Entry, patches []columnrule.Patch) Op {
+func (d *Definition) patchOp(e *Entry, patches []columnrule.Patch) Op {
 	b := binary.AppendUvarint(nil, e.Order)
 	for _, x := range patches {
 		b = appendBytes(appendBytes(appendString(b, x.Field), patchDigest(x.Old)), x.New)
@@ -28,12 +26,10 @@ func (d *Definition) PatchOp(e *Entry, patches []columnrule.Patch) Op {
 	return Op{Code: OpPutRow, Mode: ModeUpdate, Kind: KindBytes, Space: d.ID, Target: d.Source.Number, Key: e.Key, Value: b}
 }
 
-// CheckColumnsOp returns a reader's operation that changes nothing, and fails with CodeConflict unless the partition
-// has the Source.Columns of d. key is any key of the partition.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) CheckColumnsOp(key []byte) Op {
-	o := d.PatchOp(&Entry{Key: key}, nil)
+// checkColumnsOp returns a reader's operation that changes nothing, and fails with CodeConflict unless the partition
+// has the Source.columns of d. key is any key of the partition.
+func (d *Definition) checkColumnsOp(key []byte) Op {
+	o := d.patchOp(&Entry{Key: key}, nil)
 	o.Match = d.Source.columnsChecksum()
 	return o
 }

@@ -20,20 +20,16 @@ func (f Field) hasSQLType() bool { return f.SQL != "" }
 // isNumbered reports whether the field's declaration is in a numbered field of the definition.
 func (f Field) isNumbered() bool { return f.isDecimal() || f.hasSQLType() }
 
-// HasSQLTypes reports whether a field of the space has an SQL type.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) HasSQLTypes() bool { return slices.ContainsFunc(d.Fields, Field.hasSQLType) }
+// hasSQLTypes reports whether a field of the space has an SQL type.
+func (d *Definition) hasSQLTypes() bool { return slices.ContainsFunc(d.Fields, Field.hasSQLType) }
 
 // converts reports whether partitions convert the writes and filters of the space.
 func (d *Definition) converts() bool {
-	return slices.ContainsFunc(d.Fields, Field.isNumbered) || d.HasColumns()
+	return slices.ContainsFunc(d.Fields, Field.isNumbered) || d.hasColumns()
 }
 
-// SQLType returns the SQL of the field at a path, or "".
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) SQLType(path string) string {
+// sqlTypeAt returns the SQL of the field at a path, or "".
+func (d *Definition) sqlTypeAt(path string) string {
 	for i := range d.Fields {
 		if f := &d.Fields[i]; f.SQL != "" && f.Path == path {
 			return f.SQL
@@ -108,7 +104,7 @@ func (d *Definition) refuseSQL(key []byte, f Field, why error) error {
 		reason = fmt.Sprintf("entry %q: %s", key, reason)
 	}
 	if errors.Is(why, sqltype.ErrNoLabel) {
-		return (&ConstraintError{Space: d.Name, Name: f.Path, Kind: Check}).Because("%s", reason)
+		return (&ConstraintError{Space: d.Name, Name: f.Path, Kind: Check}).because("%s", reason)
 	}
 	return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, reason), Hint: constraintHint}
 }
@@ -119,7 +115,7 @@ func (d *Definition) refuseSQL(key []byte, f Field, why error) error {
 
 // appendSQLTypes appends the numbered field for SQL types, if there are any.
 func (d *Definition) appendSQLTypes(dst []byte) []byte {
-	if !d.HasSQLTypes() {
+	if !d.hasSQLTypes() {
 		return dst
 	}
 	listed := d.ListsFields()

@@ -9,12 +9,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-// StoredKey returns a key in which the values of key fields and of the routing field are spelled as their SQL types store
+// storedKey returns a key in which the values of key fields and of the routing field are spelled as their SQL types store
 // them, such as a UUID in lower case. A part that is no value of its type stays as it is: no write can have it.
-//
-// Deprecated: It is internal to the grid.
-func (d *Definition) StoredKey(key []byte) []byte {
-	if !d.HasSQLTypes() {
+func (d *Definition) storedKey(key []byte) []byte {
+	if !d.hasSQLTypes() {
 		return key
 	}
 	tag := tagOf(key)
@@ -29,12 +27,12 @@ func (d *Definition) StoredKey(key []byte) []byte {
 	return slices.Concat([]byte("{"), storedTag, []byte("}"), storedOwn)
 }
 
-// storedParts is StoredKey for a key without a {tag}.
+// storedParts is storedKey for a key without a {tag}.
 func (d *Definition) storedParts(key []byte) []byte {
 	if d.Key != "" {
 		return d.storedPart(quotedStep(d.Key), key)
 	}
-	if !slices.ContainsFunc(d.KeyFields, func(name string) bool { return d.SQLType(quotedStep(name)) != "" }) {
+	if !slices.ContainsFunc(d.KeyFields, func(name string) bool { return d.sqlTypeAt(quotedStep(name)) != "" }) {
 		return key
 	}
 	parts := compositekey.Split(key)
@@ -48,7 +46,7 @@ func (d *Definition) storedParts(key []byte) []byte {
 }
 
 func (d *Definition) storedPart(path string, part []byte) []byte {
-	t := sqltype.Type(d.SQLType(path))
+	t := sqltype.Type(d.sqlTypeAt(path))
 	if !t.Converts() {
 		return part
 	}
@@ -62,5 +60,5 @@ func (d *Definition) storedPart(path string, part []byte) []byte {
 // misspellsKey reports whether an operation could create an entry that no other sender would find by its key. A
 // partition cannot convert the key, because that may belong to another partition.
 func (d *Definition) misspellsKey(o *Op) bool {
-	return (o.Code == OpWrite || o.Code == OpChange && o.Flags&FlagCreate != 0) && !bytes.Equal(d.StoredKey(o.Key), o.Key)
+	return (o.Code == OpWrite || o.Code == OpChange && o.Flags&FlagCreate != 0) && !bytes.Equal(d.storedKey(o.Key), o.Key)
 }

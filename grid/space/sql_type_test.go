@@ -47,7 +47,7 @@ func TestStoredKey(t *testing.T) {
 		{Definition{KeyFields: []string{"name", "id", "at"}}, upper + ":" + upper + `:9\:00`, upper + ":" + lower + `:09\:00\:00`},
 	} {
 		c.def.Fields = fields
-		if got := c.def.StoredKey([]byte(c.key)); string(got) != c.want {
+		if got := c.def.storedKey([]byte(c.key)); string(got) != c.want {
 			t.Errorf("%s became %s instead of %s", c.key, got, c.want)
 		}
 		if refused := c.def.misspellsKey(&Op{Code: OpWrite, Key: []byte(c.key)}); refused != (c.key != c.want) {

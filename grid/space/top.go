@@ -45,7 +45,7 @@ func (p *Partition) MatchTop(dst []Entry, q *Top) ([]Entry, Code) {
 	if code != OK {
 		return dst, code
 	}
-	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1, decimal: sp.def.declaresDecimal(q.By), cast: sp.def.Column(q.By).Cast()}
+	t := topSearch{p: p, sp: sp, q: q, f: &f, examine: 1<<63 - 1, decimal: sp.def.declaresDecimal(q.By), cast: sp.def.column(q.By).Cast()}
 	if !q.AllowScan {
 		t.examine = q.Limit + min(sp.scanLimit(), 1<<62)
 	}

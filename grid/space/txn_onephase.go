@@ -143,10 +143,10 @@ func AppendSettled(dst []byte, settled []TxnID) []byte {
 type Participant struct {
 	Partition *Partition // nil if it has moved to another log, which aborts the commit with CodeUnprepared at operation 0
 	Now       Time       // the leader's time on its clock
-	Scratch   *Scratch   // used instead of the partition's own, unless it is nil; no other participant may have it
 
-	steps []stepWrite
-	own   *prepared
+	scratch *Scratch // used instead of the partition's own, unless it is nil; no other participant may have it
+	steps   []stepWrite
+	own     *prepared
 }
 
 // ApplyOnePhase is [Partition.Apply] for a validated command with Parts. to has its home, which must not be nil,
@@ -159,8 +159,8 @@ type Participant struct {
 // Deprecated: It is internal to the grid.
 func ApplyOnePhase(c *Command, to []Participant) (reply []byte, committed bool) {
 	for i := range to {
-		if x := &to[i]; x.Partition != nil && x.Scratch != nil {
-			x.own, x.Partition.prep = x.Partition.prep, &x.Scratch.prep
+		if x := &to[i]; x.Partition != nil && x.scratch != nil {
+			x.own, x.Partition.prep = x.Partition.prep, &x.scratch.prep
 		}
 	}
 	home := to[0].Partition

@@ -38,17 +38,15 @@ func (s *sharedReplies) reset() {
 	*s = sharedReplies{list: s.list[:0]}
 }
 
-// SharedResponse returns the operation with which a shared commit answers a call. call has its identity, and respond is
+// sharedResponse returns the operation with which a shared commit answers a call. call has its identity, and respond is
 // the OpRespond that the call's own command would end with. The caller sets Home.
-//
-// Deprecated: It is internal to the grid.
-func SharedResponse(call *Command, respond *Op) Op {
+func sharedResponse(call *Command, respond *Op) Op {
 	value := append(make([]byte, 0, len(call.History)+binary.MaxVarintLen64+len(respond.Value)), call.History[:]...)
 	value = append(binary.AppendUvarint(value, call.Sequence-call.Acked), respond.Value...)
 	return Op{Code: OpRespond, Txn: TxnID{Session: call.Session, Number: call.Sequence}, Target: uint64(call.Deadline), Match: respond.Match, Value: value}
 }
 
-// isSharedResponse reports whether SharedResponse has made an operation.
+// isSharedResponse reports whether sharedResponse has made an operation.
 func (o *Op) isSharedResponse() bool { return o.Code == OpRespond && o.Txn != TxnID{} }
 
 func decodeSharedResponse(o *Op) (r sharedReply, ok bool) {

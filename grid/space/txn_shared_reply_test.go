@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 func newSharedRig(t *testing.T) *onePhaseRig {
@@ -23,7 +24,7 @@ func callOf(id space.SessionID, sequence, acked uint64) space.Command {
 }
 
 func respondTo(call space.Command, response string) space.Op {
-	return space.SharedResponse(&call, &space.Op{Value: []byte(response)})
+	return private.Space.SharedResponse(&call, &space.Op{Value: []byte(response)})
 }
 
 // closeIdentity sends the command with which a retry begins.

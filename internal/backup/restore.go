@@ -15,6 +15,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const (
@@ -66,7 +67,7 @@ func Load(ctx context.Context, r io.Reader, s *store.Store) (*Account, error) {
 }
 
 // LoadSorting is Load with about three times sortBytes of memory. It also returns the claims of each partition.
-func LoadSorting(ctx context.Context, r io.Reader, s *store.Store, sortBytes int) (*Account, []space.ClaimSet, error) {
+func LoadSorting(ctx context.Context, r io.Reader, s *store.Store, sortBytes int) (*Account, []ClaimSet, error) {
 	x := restorer{store: s, sortBytes: sortBytes}
 	err := x.read(ctx, r)
 	return x.account, x.claims, err
@@ -116,7 +117,7 @@ type restorer struct {
 
 	// By partition.
 	positions []space.Position
-	claims    []space.ClaimSet
+	claims    []ClaimSet
 
 	partitions int          // begun so far; the last is the current one
 	space      *store.Space // the current one, or nil
@@ -206,7 +207,7 @@ func (x *restorer) partition(content []byte) error {
 		return damaged("partition %d does not read", x.partitions)
 	}
 	x.partitions, x.space = x.partitions+1, nil
-	x.positions, x.claims = append(x.positions, space.Position{History: h.History, Seq: h.Seq}), append(x.claims, space.ClaimSet{})
+	x.positions, x.claims = append(x.positions, space.Position{History: h.History, Seq: h.Seq}), append(x.claims, private.Space.NewClaimSet())
 	x.clocks = AppendClock(x.clocks, h.Partition, h.Epoch, h.Zero)
 	return x.store.UpdateSoon(func(tx *store.Tx) error {
 		return tx.SetMark(h.Partition, &store.Mark{History: h.History, Seq: h.Seq, Epoch: h.Epoch, Clock: h.Clock})

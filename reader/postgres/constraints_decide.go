@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgexpr"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // This file decides who checks each constraint. The grid does only where it would accept and refuse exactly what
@@ -269,7 +270,7 @@ func (t *constrainedTable) columnConstraints() (list []source.Constraint) {
 		limit.Field = column.Name
 		why := cmp.Or(t.whyRewritten(), t.whyNotKnown(fields))
 		add := func(rule space.Constraint, limited bool, why string) {
-			c := source.Constraint{Name: limit.ConstraintName(t.Space, rule.Kind), Kind: rule.Kind.String(), Fields: fields, Limited: limited}
+			c := source.Constraint{Name: private.Space.ConstraintName(&limit, t.Space, rule.Kind), Kind: rule.Kind.String(), Fields: fields, Limited: limited}
 			if why == "" {
 				c.Name = cmp.Or(rule.Name, c.Name)
 				rule.Name, rule.Fields = c.Name, fields

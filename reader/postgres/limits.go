@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // columnsVersionQuery fingerprints the columns of the table named $1, without a lock on it. The xmin of a
@@ -71,7 +72,7 @@ func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
 		if listed || len(t.Columns) == 0 && column.Type.Supported() {
 			limit := column.Limit(slices.Contains(t.Key, column.Name))
 			if t.Constraints && limit.Rules != 0 {
-				limit.Rules |= space.LimitNamed
+				limit.Rules |= private.Space.LimitNamed()
 			}
 			list = append(list, limit)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
@@ -109,7 +110,7 @@ func TestConstraintsFollowTheReader(t *testing.T) {
 	s.refusedBy("one_mail", "buyers", "4", `{"mail":"ann"}`)
 	s.refusedBy("few", "sales", "2:1", `{"id":2,"no":1,"qty":9}`)
 	s.refusedBy("", "sales", "2:1", `{"id":2,"no":1,"qty":0,"buyer":2}`)
-	if kept := s.definition("sales").Constraints[0]; kept.Number != before.Constraints[0].Number {
+	if kept := s.definition("sales").Constraints[0]; private.Space.NumberOf(&kept) != private.Space.NumberOf(&before.Constraints[0]) {
 		t.Errorf("%+v has become %+v", before.Constraints[0], kept)
 	}
 	s.refusedBy("", "buyers", "1", "")

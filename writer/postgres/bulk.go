@@ -27,9 +27,8 @@ type bulkSession struct {
 }
 
 // FenceMany is Fence for several partitions. It returns the standing or the refusal of each one that it has dealt with.
-//
-// Deprecated: It is internal to the grid.
-func (w *Writer) FenceMany(ctx context.Context, fences []datapump.Fence) (map[space.PartitionID]datapump.Standing, map[space.PartitionID]error, error) {
+func (x optionalMethods) FenceMany(ctx context.Context, fences []datapump.Fence) (map[space.PartitionID]datapump.Standing, map[space.PartitionID]error, error) {
+	w := x.w
 	standings, refused := map[space.PartitionID]datapump.Standing{}, map[space.PartitionID]error{}
 	partitions := make([]int16, len(fences))
 	for i := range fences {
@@ -45,7 +44,7 @@ func (w *Writer) FenceMany(ctx context.Context, fences []datapump.Fence) (map[sp
 				refused[p] = err
 			case !m.leadsTo(&f):
 				refused[p] = b.otherHistory(&f, m)
-			case w.SharesRows() && m.seq != 0: // the caller of Fence finds out whether the database has been set back
+			case w.sharesRows() && m.seq != 0: // the caller of Fence finds out whether the database has been set back
 			case !b.held[p] && (isNew || bytes.Equal(digest, b.digest)):
 				standings[p] = datapump.Standing{Seq: m.seq, Settled: m.settled}
 				if isNew {
@@ -65,9 +64,8 @@ func (w *Writer) FenceMany(ctx context.Context, fences []datapump.Fence) (map[sp
 }
 
 // ResyncEmpty resyncs partitions from snapshots without entries, one for each target. It returns those that are done.
-//
-// Deprecated: It is internal to the grid.
-func (w *Writer) ResyncEmpty(ctx context.Context, targets []datapump.Target, snapshots []merge.EmptySnapshot) (done []space.PartitionID, err error) {
+func (x optionalMethods) ResyncEmpty(ctx context.Context, targets []datapump.Target, snapshots []merge.EmptySnapshot) (done []space.PartitionID, err error) {
+	w := x.w
 	partitions := make([]int16, len(targets))
 	for i := range targets {
 		partitions[i] = int16(targets[i].Partition)

@@ -95,7 +95,7 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 	}
 	x.bindAliases(t)
 	l.bindColumns(t, identifying, &wrong)
-	for _, name := range m.SQLColumns { // a renamed one must not lose its protection
+	for _, name := range m.sqlColumns { // a renamed one must not lose its protection
 		if t.Column(name) == nil {
 			wrong.add("sql_columns lists "+name+", which is no column", "correct the setting with spacegrid reader alter, or give the column its name back")
 		}

@@ -4,10 +4,8 @@ import "slices"
 
 // KeepsRows reports whether a mapped table keeps rows that have no entry: see [Mapping.DeleteOn]. A resync deletes no row there,
 // so it cannot make up for changes that the writer has missed. It does not block.
-//
-// Deprecated: It is internal to the grid.
-func (w *Writer) KeepsRows() bool {
-	return slices.ContainsFunc(w.cfg.Mappings, func(m Mapping) bool {
+func (x optionalMethods) KeepsRows() bool {
+	return slices.ContainsFunc(x.w.cfg.Mappings, func(m Mapping) bool {
 		r, err := m.retention()
 		return err == nil && r.keeps
 	})

@@ -58,11 +58,10 @@ type Mapping struct {
 	// snapshot cannot replace deletes that the changelog no longer has.
 	DeleteOn []string `json:"delete_on,omitempty" yaml:"delete_on,omitempty"`
 
-	// Follow says that a reader follows the existing table, and Shared that SQL writes it too. SQLColumns lists the columns of
+	// follow says that a reader follows the existing table, and shared that SQL writes it too. sqlColumns lists the columns of
 	// a shared table that only SQL updates. A reader sets these for its own sink, and any other sink refuses them.
-	Follow     bool     `json:"follow,omitempty" yaml:"follow,omitempty"`
-	Shared     bool     `json:"shared,omitempty" yaml:"shared,omitempty"`
-	SQLColumns []string `json:"sql_columns,omitempty" yaml:"sql_columns,omitempty"`
+	follow, shared bool
+	sqlColumns     []string
 }
 
 // Column is one column of a mapping.
@@ -174,7 +173,7 @@ func (m *Mapping) layout(sink int16) (*layout, error) {
 	if l.retention, err = m.retention(); err != nil {
 		bad("%v", err)
 	}
-	if m.Follow && !m.Existing || m.Shared && !m.Follow || m.SQLColumns != nil && !m.Shared {
+	if m.follow && !m.Existing || m.shared && !m.follow || m.sqlColumns != nil && !m.shared {
 		bad("sql_columns needs shared, that needs follow, and that needs existing")
 	}
 	columns := slices.Clone(m.Columns)

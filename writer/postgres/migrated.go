@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A change may be older than a migration of its table. Only the reader can tell what became of the columns, and records
@@ -35,8 +36,8 @@ func (o *orderedSession) migrationOf(s *step) migration {
 		return m
 	}
 	if def := o.w.cfg.Definition(s.change.Space); def != nil {
-		m.version, m.misnamed = def.Source.Columns.Version(), !o.w.followsAliases(s.layout, def)
-		m.columns = def.Source.Columns.List()
+		m.version, m.misnamed = private.Space.ColumnRules(&def.Source).Version(), !o.w.followsAliases(s.layout, def)
+		m.columns = private.Space.ColumnRules(&def.Source).List()
 		for _, c := range m.columns {
 			if c.Rules&columnrule.Computed != 0 && c.Rules&columnrule.Drawn == 0 && c.Default == nil {
 				m.triggered = append(m.triggered, c.Field)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	reader "github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // nameStatement records keys for the reader's host, as rows of the table stage under the partition -1. A key that is there
@@ -46,7 +47,7 @@ func (o *orderedSession) readerRuns(s *step) bool {
 		return false
 	}
 	def := o.w.cfg.Definition(s.change.Space)
-	return def != nil && def.Source.Columns.Version() != 0
+	return def != nil && private.Space.ColumnRules(&def.Source).Version() != 0
 }
 
 func (o *orderedSession) nameKeys(why reader.NameReason, steps []*step) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/service/merge"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
@@ -149,8 +150,12 @@ func TestManyPartitionsAtOnce(t *testing.T) {
 		}
 	}
 	together, w := start()
-	standings, refused, fenced := w.FenceMany(t.Context(), fences)
-	done, err := w.ResyncEmpty(t.Context(), targets, snapshots)
+	bulk, ok := friend.As[bulkSink](w)
+	if !ok {
+		t.Fatal("the writer lacks the methods that the pump looks for")
+	}
+	standings, refused, fenced := bulk.FenceMany(t.Context(), fences)
+	done, err := bulk.ResyncEmpty(t.Context(), targets, snapshots)
 	if err := errors.Join(fenced, err); err != nil || len(standings) != partitions || len(refused) > 0 || len(done) != partitions {
 		t.Fatalf("fenced %v, refused %v, resynced %v: %v", standings, refused, done, err)
 	}
@@ -165,7 +170,7 @@ func TestManyPartitionsAtOnce(t *testing.T) {
 	fences[0].Epoch, fences[1].History = 1, space.History{2}
 	fences[2].History, fences[2].Origin = space.History{2}, space.Position{History: space.History{1}, Seq: 8}
 	together.exec("INSERT INTO spacegrid.dead_letter SELECT id, 3, 5, false, '', 1, '', '', now() FROM spacegrid.sink")
-	standings, refused, err = w.FenceMany(t.Context(), fences)
+	standings, refused, err = bulk.FenceMany(t.Context(), fences)
 	if _, foreign := errors.AsType[*datapump.ForeignError](refused[1]); err != nil || !foreign || !errors.Is(refused[0], datapump.ErrFenced) ||
 		len(refused) != 3 || len(standings) != 2 || standings[4].Seq != 7 {
 		t.Fatalf("fenced %v, refused %v: %v", standings, refused, err)
@@ -174,7 +179,12 @@ func TestManyPartitionsAtOnce(t *testing.T) {
 		targets[p].Fence, snapshots[p].After = fences[p], 7
 	}
 	snapshots[4].Trimmed = true
-	if done, err := w.ResyncEmpty(t.Context(), targets, snapshots); err != nil || !slices.Equal(done, []space.PartitionID{1, 5}) {
+	if done, err := bulk.ResyncEmpty(t.Context(), targets, snapshots); err != nil || !slices.Equal(done, []space.PartitionID{1, 5}) {
 		t.Errorf("resynced %v: %v", done, err)
 	}
+}
+
+type bulkSink interface {
+	FenceMany(ctx context.Context, fences []datapump.Fence) (map[space.PartitionID]datapump.Standing, map[space.PartitionID]error, error)
+	ResyncEmpty(ctx context.Context, targets []datapump.Target, snapshots []merge.EmptySnapshot) ([]space.PartitionID, error)
 }

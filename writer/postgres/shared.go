@@ -62,12 +62,12 @@ func sharedRelations(schema string) []relation {
 	}
 }
 
-// SharesRows reports whether SQL writes a mapped table too: see [Mapping.Shared]. A resync overwrites those writes, so the
+// SharesRows reports whether SQL writes a mapped table too. A resync overwrites those writes, so the
 // grid starts none by itself. It does not block.
-//
-// Deprecated: It is internal to the grid.
-func (w *Writer) SharesRows() bool {
-	return slices.ContainsFunc(w.cfg.Mappings, func(m Mapping) bool { return m.Shared })
+func (x optionalMethods) SharesRows() bool { return x.w.sharesRows() }
+
+func (w *Writer) sharesRows() bool {
+	return slices.ContainsFunc(w.cfg.Mappings, func(m Mapping) bool { return m.shared })
 }
 
 // announce tells the reader, through the replication stream, which rows of followed tables the transaction writes.
@@ -75,7 +75,7 @@ func (o *orderedSession) announce(txns []*transaction) error {
 	var digests []byte
 	for _, t := range txns {
 		for i := range t.steps {
-			if s := &t.steps[i]; s.ofExistingTable() && s.layout.existing.mapping.Follow {
+			if s := &t.steps[i]; s.ofExistingTable() && s.layout.existing.mapping.follow {
 				digest := pgtable.DigestOf(s.layout.oid, s.change.Key)
 				digests = append(digests, digest[:]...)
 			}
@@ -93,7 +93,7 @@ func (o *orderedSession) writeOrReject(txns []*transaction) error {
 	if err := o.announce(txns); err != nil {
 		return err
 	}
-	if !o.w.SharesRows() {
+	if !o.w.sharesRows() {
 		return o.writeTransactions(txns)
 	}
 	b, err := o.lockShared(txns)

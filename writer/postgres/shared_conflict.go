@@ -84,7 +84,7 @@ func (s *step) ofExistingTable() bool { return s.layout != nil && s.layout.exist
 
 // sharedSpace returns the name of the step's space if its table is shared, and otherwise "".
 func (s *step) sharedSpace() string {
-	if s.ofExistingTable() && s.layout.existing.mapping.Shared {
+	if s.ofExistingTable() && s.layout.existing.mapping.shared {
 		return s.layout.existing.mapping.Space
 	}
 	return ""
@@ -200,7 +200,7 @@ func computedBy(s *step, values [][]byte) (computed []byte, err error) {
 }
 
 func (l *layout) onlySQLWrites(c *layoutColumn) bool {
-	return slices.Contains(l.existing.mapping.SQLColumns, c.name)
+	return slices.Contains(l.existing.mapping.sqlColumns, c.name)
 }
 
 // same reports whether two encoded values are equal for the column. An absent one is NULL.

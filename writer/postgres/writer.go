@@ -15,11 +15,15 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/spacegrid/spacegrid/datapump"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // Writer writes the changes of partitions into a database. All methods may be
 // called concurrently.
 type Writer struct {
+	friendAccess
+	friendMethods
+
 	cfg  Config
 	log  *slog.Logger
 	pool *pgxpool.Pool
@@ -107,6 +111,7 @@ func Open(cfg Config) (*Writer, error) {
 		return nil, err
 	}
 	w := &Writer{cfg: cfg, log: cfg.Logger, exchanger: exchanger{asked: make(chan struct{}, 1)}}
+	w.friendMethods = friend.MethodsOf(optionalMethods{w})
 	w.census.counting = make(chan struct{}, 1)
 	if w.pool, err = w.newPool(); err != nil {
 		return nil, err
@@ -207,7 +212,7 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		return nil, err
 	}
 	relations := ownRelations(w.cfg.Schema, w.cfg.Journal)
-	if w.SharesRows() {
+	if w.sharesRows() {
 		relations = append(relations, sharedRelations(w.cfg.Schema)...)
 	}
 	for _, r := range relations {
@@ -235,7 +240,7 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		if (m.Follow || m.Shared) && !w.adoptsSettings() && !w.cfg.ReadOnly {
+		if (m.follow || m.shared) && !w.adoptsSettings() && !w.cfg.ReadOnly {
 			return nil, &SchemaError{Table: m.Table, Problem: "follow and shared need the ordered sink of a reader", Hint: "add a reader for the table"}
 		}
 		if c.mapped[m.Space] = l; l.existing != nil {

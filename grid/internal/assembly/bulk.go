@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/merge"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // bulkSink is a sink that fences and resyncs many partitions in one call, as the pump defines it.
@@ -21,7 +22,7 @@ var _ bulkSink = (*openSink)(nil)
 // FenceMany forwards to the sink. One that is no bulkSink leaves all partitions to Fence.
 func (o *openSink) FenceMany(ctx context.Context, fences []datapump.Fence) (map[space.PartitionID]datapump.Standing, map[space.PartitionID]error, error) {
 	s, err := o.writable(ctx)
-	bulk, ok := s.(bulkSink)
+	bulk, ok := friend.As[bulkSink](s)
 	if !ok || err != nil {
 		return nil, nil, err
 	}
@@ -37,7 +38,7 @@ func (o *openSink) FenceMany(ctx context.Context, fences []datapump.Fence) (map[
 // ResyncEmpty forwards to the sink. One that is no bulkSink leaves all partitions to BeginResync.
 func (o *openSink) ResyncEmpty(ctx context.Context, targets []datapump.Target, snapshots []merge.EmptySnapshot) ([]space.PartitionID, error) {
 	s, err := o.writable(ctx)
-	if bulk, ok := s.(bulkSink); ok && err == nil {
+	if bulk, ok := friend.As[bulkSink](s); ok && err == nil {
 		return bulk.ResyncEmpty(ctx, targets, snapshots)
 	}
 	return nil, err

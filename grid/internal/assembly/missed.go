@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // The backlog of a sink is in the raft logs, so a cold start loses it. A snapshot makes up for that, except in a sink that keeps
@@ -59,7 +60,7 @@ func (s *sinks) fence(ctx context.Context, id space.SinkID, sink datapump.Sink, 
 	if !ok || foreign.Stored.History.IsZero() || foreign.Stored.History != f.Origin.History || foreign.Stored.Seq >= f.Origin.Seq {
 		return standing, err
 	}
-	if k, ok := sink.(rowKeeper); !ok || !k.KeepsRows() {
+	if k, ok := friend.As[rowKeeper](sink); !ok || !k.KeepsRows() {
 		return standing, err
 	}
 	if !s.record.wasQuiet(id, f.Partition, foreign.Stored.Seq, f.Origin) {

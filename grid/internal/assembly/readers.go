@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // StartReaders lets the member host readers and answer requests about them. It sets c.Node.
@@ -41,7 +42,7 @@ func (s *sinks) notReaderState(id space.ID) (bool, error) {
 		return false, datapump.ErrUnknownSpace
 	}
 	def, ok := node.Router().State().SpaceByID(id)
-	return !ok || def.Name != source.StateSpace && def.Name != space.ReservationSpace, nil
+	return !ok || def.Name != source.StateSpace && def.Name != private.ReservationSpace, nil
 }
 
 // writeBackOf returns the reader whose tables a sink writes, as a Source, or nil for an ordinary sink.

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // A sink whose database has been set back is brought up to date by its changelog or a snapshot. For tables that SQL writes
@@ -34,7 +35,7 @@ func (e *setBackError) Unwrap() []error { return []error{datapump.ErrMissed, e.c
 
 // fenceShared is sink.Fence, except that it fails with a *setBackError if the sink shares rows and has less than it had.
 func (s *sinks) fenceShared(ctx context.Context, id space.SinkID, sink datapump.Sink, f datapump.Fence) (datapump.Standing, error) {
-	if sharer, ok := sink.(rowSharer); !ok || !sharer.SharesRows() {
+	if sharer, ok := friend.As[rowSharer](sink); !ok || !sharer.SharesRows() {
 		return sink.Fence(ctx, f)
 	}
 	node := s.node.Load()                            // an open sink has one

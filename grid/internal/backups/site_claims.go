@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
 
@@ -107,7 +108,7 @@ func (c *claimCollector) page(ctx context.Context, from schedule.ClaimCursor) (s
 
 // answerClaims is a member's side of page.
 func (m *Manager) answerClaims(ctx context.Context, from *schedule.ClaimCursor) ([]byte, error) {
-	claims, next, err := m.Node.EncodeClaims(ctx, from.Partition, from.After, claimPageBytes)
+	claims, next, err := friend.Of[*cluster.Node]().EncodeClaims(ctx, m.Node, from.Partition, from.After, claimPageBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -67,7 +68,7 @@ func needsTransaction(state *control.State, c *router.Call) bool {
 		return false
 	}
 	for i := range c.Ops {
-		if def, ok := state.SpaceByID(c.Ops[i].Space); ok && def.NeedsTransaction(&c.Ops[i]) {
+		if def, ok := state.SpaceByID(c.Ops[i].Space); ok && private.Space.NeedsTransaction(def, &c.Ops[i]) {
 			return !slices.ContainsFunc(c.Ops, func(o space.Op) bool { return !Supports(&o) })
 		}
 	}
@@ -89,7 +90,7 @@ func refusedUnchecked(c *router.Call) bool {
 	if c.Err != nil || len(c.Reply.Results) == 0 || c.Reply.Code != space.CodeAborted && len(c.Ops) > 1 {
 		return false
 	}
-	return c.Reply.Results[min(max(c.Reply.Failed, 0), len(c.Reply.Results)-1)].Unchecked()
+	return private.Space.Unchecked(&c.Reply.Results[min(max(c.Reply.Failed, 0), len(c.Reply.Results)-1)])
 }
 
 func callAll(ctx context.Context, r Router, caller Caller, calls []*router.Call) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Txn is a transaction as a check uses it. Its reads and searches see its own writes.
@@ -49,6 +50,11 @@ type checker struct {
 // Check returns the first violation that the changes leave, as a *space.Error in which errors.As finds a
 // *space.ConstraintError, or an error of tx. If there is none, it has reserved their new unique values.
 func Check(tx Txn, changes []Change) error {
+	for i := range changes {
+		if def := changes[i].Def; slices.ContainsFunc(def.Constraints, isPartial) && conditionsOf(def).unreadable != nil {
+			return conditionsOf(def).unreadable
+		}
+	}
 	c := checker{tx: tx}
 	// Unique constraints come first, since a foreign key may refer to a value that the transaction reserves.
 	for _, kind := range []space.ConstraintKind{space.Unique, space.ForeignKey, space.Referenced} {
@@ -120,8 +126,8 @@ func (c *checker) checkAll(kind space.ConstraintKind, change *Change) error {
 }
 
 func (c *checker) check(rule *space.Constraint, change *Change) error {
-	if change.Leased && change.Def.Source.Number != 0 && rule.SpansEntries() {
-		return violation(change.Def.Name, rule).Because("entry %.128q cannot have a lease, because its row would stay in the table when that ends", change.Key)
+	if change.Leased && change.Def.Source.Number != 0 && private.Space.SpansEntries(rule) {
+		return private.Space.Because(violation(change.Def.Name, rule), "entry %.128q cannot have a lease, because its row would stay in the table when that ends", change.Key)
 	}
 	switch rule.Kind {
 	case space.Unique:
@@ -150,7 +156,7 @@ func (c *checker) checkUnique(u *space.Constraint, change *Change) error {
 	case err != nil:
 		return err
 	case other.Fields != nil:
-		return violation(def.Name, u).Because("entry %.128q has the same %s as another", change.Key, strings.Join(u.Fields, " and "))
+		return private.Space.Because(violation(def.Name, u), "entry %.128q has the same %s as another", change.Key, strings.Join(u.Fields, " and "))
 	case c.reserved == nil:
 		c.reserved = map[string][]byte{}
 	}

@@ -4,7 +4,7 @@
 // # Unique values
 //
 // A search for a value would visit every partition. Instead each value has a reservation: an entry of
-// space.ReservationSpace whose key is a hash of the value, and which names the entry that holds it. A write that sets a
+// private.ReservationSpace whose key is a hash of the value, and which names the entry that holds it. A write that sets a
 // unique value reads and writes its reservation, so two such writes conflict.
 //
 // A reservation counts only while its holder still has the value. So deletes, takes and expiry need not touch it, and

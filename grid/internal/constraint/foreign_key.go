@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/compositekey"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // checkParent requires the entry to which a written child refers.
@@ -18,7 +19,7 @@ func (c *checker) checkParent(rule *space.Constraint, change *Change) error {
 	}
 	parent, err := c.tx.Definition(rule.Parent)
 	if errors.Is(err, space.ErrNoSpace) {
-		return violation(change.Def.Name, rule).Because("entry %.128q refers to space %q, which does not exist", change.Key, rule.Parent)
+		return private.Space.Because(violation(change.Def.Name, rule), "entry %.128q refers to space %q, which does not exist", change.Key, rule.Parent)
 	}
 	if err != nil {
 		return fmt.Errorf("grid: check %s: %w", violation(change.Def.Name, rule).Error(), err)
@@ -32,7 +33,7 @@ func (c *checker) checkParent(rule *space.Constraint, change *Change) error {
 	case err != nil:
 		return err
 	case found.Fields == nil:
-		return violation(change.Def.Name, rule).Because("entry %.128q refers to no entry of space %q", change.Key, parent.Name)
+		return private.Space.Because(violation(change.Def.Name, rule), "entry %.128q refers to no entry of space %q", change.Key, parent.Name)
 	case found.Hidden:
 		return &space.Error{
 			Code: space.CodeClaimed, Detail: fmt.Sprintf("entry %.128q refers to an entry of space %q that is claimed or delayed", change.Key, parent.Name),
@@ -55,7 +56,7 @@ func ParentFields(parent, child *space.Definition, rule *space.Constraint) []str
 	case len(rule.ParentFields) > 0: // the parent's definition is a moment older than the child's
 		return rule.ParentFields
 	}
-	return parent.KeyNames()
+	return private.Space.KeyNames(parent)
 }
 
 // ParentKey returns the key of the entry to which a child's fields refer, or nil if that is found by a unique constraint.
@@ -75,7 +76,7 @@ func IsParent(parent *space.Definition, parentFields []string, rule *space.Const
 }
 
 func byKey(parent *space.Definition, fields []string) bool {
-	return parent.Routing == "" && slices.Equal(fields, parent.KeyNames()) || parent.UniqueOn(fields) == nil
+	return parent.Routing == "" && slices.Equal(fields, private.Space.KeyNames(parent)) || private.Space.UniqueOn(parent, fields) == nil
 }
 
 // keyOf returns the key that values spell, or nil if no entry can have it.
@@ -118,7 +119,7 @@ func (c *checker) findParent(parent *space.Definition, fields []string, values [
 		}
 		return e, nil
 	}
-	u, ordered := parent.UniqueOn(fields), make([][]byte, len(values))
+	u, ordered := private.Space.UniqueOn(parent, fields), make([][]byte, len(values))
 	for i, name := range u.Fields {
 		ordered[i] = values[slices.Index(fields, name)]
 	}
@@ -132,7 +133,7 @@ func (c *checker) findParent(parent *space.Definition, fields []string, values [
 // checkChildren refuses a change of a parent that leaves a child without one.
 func (c *checker) checkChildren(rule *space.Constraint, change *Change) error {
 	if change.Leased {
-		return violation("", rule).Because("entry %.128q of space %q cannot have a lease, because others may refer to it", change.Key, change.Def.Name)
+		return private.Space.Because(violation("", rule), "entry %.128q of space %q cannot have a lease, because others may refer to it", change.Key, change.Def.Name)
 	}
 	values, changed := changedValues(change.Before, change.After, rule.Fields)
 	if !changed {
@@ -145,7 +146,7 @@ func (c *checker) checkChildren(rule *space.Constraint, change *Change) error {
 	if successor, err := c.findParent(change.Def, rule.Fields, values); err != nil || successor.Fields != nil {
 		return err
 	}
-	return violation("", rule).Because("its entries still refer to entry %.128q of space %q", change.Key, change.Def.Name)
+	return private.Space.Because(violation("", rule), "its entries still refer to entry %.128q of space %q", change.Key, change.Def.Name)
 }
 
 // Children returns the entries that refer to a parent's fields by a Referenced constraint, and their space.

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // hashBytes is the length of a value's hash in the key of its reservation. Two values with one hash would count as equal.
@@ -22,8 +24,10 @@ const hashBytes = 18
 // conditions are the parsed conditions of a space's constraints, with what they were made from.
 type conditions struct {
 	of      space.Definition // only its fields and constraints
-	checks  space.EntryChecks
+	checks  func(spaceName string, key, fields []byte) *space.Error
 	partial map[string]*predicate.Predicate // by the name of a unique constraint
+	// unreadable is set instead if this program cannot parse one. A client does not validate them when it gets a definition.
+	unreadable error
 }
 
 // parsed caches conditions by the name of their space, because every write needs them.
@@ -33,10 +37,13 @@ func conditionsOf(def *space.Definition) *conditions {
 	if found, ok := parsed.Load(def.Name); ok && found.(*conditions).fit(def) {
 		return found.(*conditions)
 	}
-	c := &conditions{of: def.Clone(), checks: def.EntryChecks(), partial: map[string]*predicate.Predicate{}}
+	if err := private.Space.ValidateConditions(def); err != nil {
+		return &conditions{unreadable: fmt.Errorf("grid: nothing was written, because this program cannot check a constraint (upgrade it): %w", err)}
+	}
+	c := &conditions{of: def.Clone(), checks: private.Space.EntryChecks(def), partial: map[string]*predicate.Predicate{}}
 	for i := range def.Constraints {
-		if u := &def.Constraints[i]; u.Kind == space.Unique && u.Condition != "" {
-			c.partial[u.Name], _ = def.ParseCondition(u.Condition) // the definition is valid
+		if u := &def.Constraints[i]; isPartial(*u) {
+			c.partial[u.Name], _ = private.Space.ParseCondition(def, u.Condition) // the definition is valid
 		}
 	}
 	parsed.Store(def.Name, c)
@@ -54,7 +61,11 @@ func CheckEntry(def *space.Definition, key, fields []byte) error {
 	if len(def.Constraints) == 0 {
 		return nil
 	}
-	if err := conditionsOf(def).checks.Violation(def.Name, key, fields); err != nil {
+	c := conditionsOf(def)
+	if c.unreadable != nil {
+		return c.unreadable
+	}
+	if err := c.checks(def.Name, key, fields); err != nil {
 		return err
 	}
 	return nil
@@ -145,10 +156,12 @@ func having(def *space.Definition, u *space.Constraint, names []string, values [
 	}
 	all, err := predicate.And(tests...)
 	if err == nil {
-		all, err = def.Unmarked().BindCondition(all)
+		all, err = private.Space.Unmarked(def).BindCondition(all)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return all.Append(nil), nil
 }
+
+func isPartial(c space.Constraint) bool { return c.Kind == space.Unique && c.Condition != "" }

@@ -38,7 +38,7 @@ type Form struct {
 	Version uint64
 	// Groups that carry the partitions, 1 to MaxGroups, until an operator says otherwise; 0: see
 	// [GroupsFor], and from then on as many as there are members. The member that forms a new
-	// cluster also applies [SetScale.FewestGroups].
+	// cluster also applies [WithFewestGroups].
 	Groups int
 }
 
@@ -137,11 +137,8 @@ type AlterSpace struct {
 	LargeHashes *bool
 	// Evict needs space.LevelEviction.
 	Evict *space.Eviction
-	// These need space.LevelConstraints. An added constraint replaces one of its name.
-	AddConstraints  []space.Constraint
-	DropConstraints []string
-	// AddAliases needs that level too. One that contradicts an alias of the space, or has the name of a declared field, is ignored.
-	AddAliases []space.Alias
+
+	schema SchemaChange
 }
 
 // SetSink adds the sink of that name, the embedded store, or changes whether it
@@ -304,7 +301,7 @@ func decodeFields(d *codec.Decoder, kind commandKind) Command {
 		}
 		if len(d.B) > 0 {
 			added := ReadDefinition(d)
-			c.AddAliases, c.AddConstraints, c.DropConstraints = added.Aliases, added.Constraints, codec.List(d, space.MaxConstraints, spaceName)
+			c.schema.AddAliases, c.schema.AddConstraints, c.schema.DropConstraints = added.Aliases, added.Constraints, codec.List(d, space.MaxConstraints, spaceName)
 		}
 		return c
 	case kindSetDatabaseMemory:

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const kindVerifyConstraint commandKind = 150
@@ -43,7 +44,7 @@ func (c *VerifyConstraint) apply(d *draft) Reply {
 		return Reply{}
 	}
 	def := cloneDefinition(&d.Spaces[i])
-	at := slices.IndexFunc(def.Constraints, func(x space.Constraint) bool { return x.Number == c.Number && !x.Verified })
+	at := slices.IndexFunc(def.Constraints, func(x space.Constraint) bool { return private.Space.NumberOf(&x) == c.Number && !x.Verified })
 	if at < 0 {
 		return Reply{}
 	}
@@ -63,15 +64,27 @@ func (d *draft) replaceSpace(i int, def *space.Definition) {
 	d.Spaces[i], d.changed = *def, true
 }
 
+// SchemaChange is the part of an [AlterSpace] that needs space.LevelConstraints.
+type SchemaChange struct {
+	AddConstraints  []space.Constraint // each replaces one of its name
+	DropConstraints []string
+	// An alias that contradicts one of the space, or has the name of a declared field, is ignored.
+	AddAliases []space.Alias
+}
+
+// SchemaOf returns that part of an alteration, which the caller may modify. It is no exported field, because package
+// cluster publishes AlterSpace.
+func SchemaOf(c *AlterSpace) *SchemaChange { return &c.schema }
+
 func (c *AlterSpace) altersConstraints() bool {
-	return len(c.AddConstraints)+len(c.DropConstraints)+len(c.AddAliases) > 0
+	return len(c.schema.AddConstraints)+len(c.schema.DropConstraints)+len(c.schema.AddAliases) > 0
 }
 
 func (c *AlterSpace) alterConstraints(def *space.Definition) {
 	def.Constraints = slices.DeleteFunc(def.Constraints, func(x space.Constraint) bool {
-		return x.Kind != space.Referenced && slices.Contains(c.DropConstraints, x.Name)
+		return x.Kind != space.Referenced && slices.Contains(c.schema.DropConstraints, x.Name)
 	})
-	for _, add := range declaredConstraints(c.AddConstraints) {
+	for _, add := range declaredConstraints(c.schema.AddConstraints) {
 		at := slices.IndexFunc(def.Constraints, func(x space.Constraint) bool { return x.Kind != space.Referenced && x.Name == add.Name })
 		if at < 0 {
 			def.Constraints = append(def.Constraints, add)
@@ -83,15 +96,16 @@ func (c *AlterSpace) alterConstraints(def *space.Definition) {
 
 // The constraints and aliases of an alteration are encoded as a definition that has nothing else.
 func (c *AlterSpace) encodeConstraints(e *codec.Encoder) {
-	PutDefinition(e, &space.Definition{Constraints: c.AddConstraints, Aliases: c.AddAliases})
-	codec.PutList(e, c.DropConstraints, (*codec.Encoder).Text)
+	PutDefinition(e, &space.Definition{Constraints: c.schema.AddConstraints, Aliases: c.schema.AddAliases})
+	codec.PutList(e, c.schema.DropConstraints, (*codec.Encoder).Text)
 }
 
 // declaredConstraints returns the constraints without what the grid adds to them.
 func declaredConstraints(all []space.Constraint) (list []space.Constraint) {
 	for _, c := range all {
 		if c.Kind != space.Referenced {
-			c.Number, c.Verified, c.Violation = 0, false, ""
+			private.Space.SetNumber(&c, 0)
+			c.Verified, c.Violation = false, ""
 			list = append(list, c)
 		}
 	}
@@ -111,7 +125,7 @@ func (s *State) allowsConstraints(command Command) (reply Reply) {
 	switch def, ok := s.SpaceByID(changed); {
 	case uses && s.Level < space.LevelConstraints:
 		reply = refuse(CodeLevel, "constraints need level %d, and the grid is at %d", space.LevelConstraints, s.Level)
-	case ok && def.Name == space.ReservationSpace && s.Level >= space.LevelConstraints && slices.ContainsFunc(s.Spaces, hasUnique):
+	case ok && def.Name == private.ReservationSpace && s.Level >= space.LevelConstraints && slices.ContainsFunc(s.Spaces, hasUnique):
 		reply = refuse(CodeInvalid, "unique constraints need space %q as it is", def.Name)
 	case ok && command.kind() == kindDropSpace:
 		for _, c := range def.Constraints {
@@ -150,7 +164,7 @@ func (d *draft) linkConstraints(before *State, command Command) Reply {
 	if !slices.ContainsFunc(d.Spaces, hasUnique) {
 		return Reply{}
 	}
-	return (&CreateSpace{Definition: space.Definition{Name: space.ReservationSpace, Shape: space.ShapeBytes}}).apply(d)
+	return (&CreateSpace{Definition: space.Definition{Name: private.ReservationSpace, Shape: space.ShapeBytes}}).apply(d)
 }
 
 // references returns the Referenced entries of all spaces, by their names. A foreign key of a reader's table that the grid
@@ -183,12 +197,12 @@ func (d *draft) references() (byParent map[string][]space.Constraint, problem st
 // referencedFields returns the fields of a parent to which a foreign key refers, or why it cannot.
 func referencedFields(parent *space.Definition, c *space.Constraint) (fields []string, problem string) {
 	if fields = c.ParentFields; len(fields) == 0 {
-		fields = parent.KeyNames()
+		fields = private.Space.KeyNames(parent)
 	}
 	// The space of a table has no key fields if its key has several columns and its reader sets no constraints.
-	isKey := parent.Routing == "" && (slices.Equal(fields, parent.KeyNames()) || parent.Source.Number != 0 && parent.KeyNames() == nil)
+	isKey := parent.Routing == "" && (slices.Equal(fields, private.Space.KeyNames(parent)) || parent.Source.Number != 0 && private.Space.KeyNames(parent) == nil)
 	switch {
-	case len(fields) != len(c.Fields) || !isKey && parent.UniqueOn(fields) == nil:
+	case len(fields) != len(c.Fields) || !isKey && private.Space.UniqueOn(parent, fields) == nil:
 		return nil, "has neither a key nor a unique constraint with such fields"
 	case parent.Lease > 0, parent.MemoryLimit > 0, parent.MaxAttempts > 0, parent.Source.OnMiss, parent.Mode == space.Eventual:
 		return nil, "loses entries by itself: it has a lease, a memory limit or a limit on attempts, loads on a miss, or is eventual"
@@ -200,9 +214,9 @@ func referencedFields(parent *space.Definition, c *space.Constraint) (fields []s
 func (d *draft) linkSpace(i int, before *State, references []space.Constraint) (problem string) {
 	def := cloneDefinition(&d.Spaces[i])
 	old, existed := before.SpaceByID(def.ID)
-	number := max(d.Version, def.ConstraintNumber())
+	number := max(d.Version, private.Space.ConstraintNumber(&def))
 	if existed {
-		number = max(number, old.ConstraintNumber())
+		number = max(number, private.Space.ConstraintNumber(old))
 	}
 	def.Constraints = slices.Concat(declaredConstraints(def.Constraints), references)
 	for j := range def.Constraints {
@@ -217,7 +231,8 @@ func (d *draft) linkSpace(i int, before *State, references []space.Constraint) (
 		}
 		number++
 		// A new space is empty, unless the grid is formed from stores or a backup.
-		c.Number, c.Verified = number, holdsAlready(&def, c) || !existed && before.Formed() && def.Source.Number == 0
+		private.Space.SetNumber(c, number)
+		c.Verified = holdsAlready(&def, c) || !existed && before.Formed() && def.Source.Number == 0
 	}
 	if problem := d.constraintsProblem(&def); problem != "" {
 		return problem
@@ -235,7 +250,7 @@ func keptConstraint(old, def *space.Definition, c *space.Constraint) *space.Cons
 		return nil
 	}
 	for i := range old.Constraints {
-		if old.Constraints[i].SameRule(c) {
+		if private.Space.SameRule(&old.Constraints[i], c) {
 			return &old.Constraints[i]
 		}
 	}
@@ -247,7 +262,7 @@ func fieldsProblem(old, def *space.Definition, c *space.Constraint, kept bool) s
 	switch {
 	case def.Source.Number != 0 || c.Kind == space.Referenced:
 	case !kept:
-		if refused, ok := errors.AsType[*space.Error](def.CheckConstraint(c)); ok {
+		if refused, ok := errors.AsType[*space.Error](private.Space.CheckConstraint(def, c)); ok {
 			return fmt.Sprintf("constraint %q: %s (%s)", c.Name, refused.Detail, refused.Hint)
 		}
 	case c.Kind == space.Unique:
@@ -279,7 +294,7 @@ func (d *draft) constraintsProblem(def *space.Definition) string {
 	if err := def.Validate(); err != nil {
 		return err.Error()
 	}
-	spans := slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return c.SpansEntries() })
+	spans := slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return private.Space.SpansEntries(&c) })
 	switch {
 	case len(def.Constraints) == 0:
 	case def.Mode == space.Eventual:

@@ -638,7 +638,7 @@ func everyCommand() []Command {
 		&DropSpace{3},
 		&AlterSpace{
 			3, []space.Index{{Name: "i", Fields: []string{"f", "g"}, Ordered: true}}, []string{"j"}, []space.Field{{Path: "a.b", Type: predicate.Map}}, []string{"c"},
-			new(time.Minute), new(7), new(space.ID(2)), new(int64(9)), nil, nil, nil, nil, nil, nil, nil, nil,
+			new(time.Minute), new(7), new(space.ID(2)), new(int64(9)), nil, nil, nil, nil, nil, SchemaChange{},
 		},
 		&SetSink{"pg", true},
 		&MendReplica{1, "m1", 2, 3},

@@ -223,7 +223,7 @@ func (c *RemoveReader) apply(d *draft) Reply {
 		return Reply{}
 	}
 	d.Readers, d.changed = slices.Clone(d.Readers), true
-	if !c.Finish && (!d.Readers[i].Declared() || d.Level < space.LevelSharedTables) {
+	if !c.Finish && (!IsDeclared(&d.Readers[i]) || d.Level < space.LevelSharedTables) {
 		d.Readers[i].Removing = true
 		return Reply{}
 	}

@@ -6,14 +6,15 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // HasConstraintsOf reports whether a reader's space has the constraints, the key fields and the limits that an
 // alteration of the reader would give it.
 func HasConstraintsOf(have, want *space.Definition) bool {
-	same := func(a, b space.Constraint) bool { return a.SameRule(&b) }
+	same := func(a, b space.Constraint) bool { return private.Space.SameRule(&a, &b) }
 	return slices.EqualFunc(declaredConstraints(have.Constraints), declaredConstraints(want.Constraints), same) &&
-		have.Source.Limits == want.Source.Limits && (len(have.KeyNames()) > 0 || len(want.KeyFields) == 0)
+		have.Source.Limits == want.Source.Limits && (len(private.Space.KeyNames(have)) > 0 || len(want.KeyFields) == 0)
 }
 
 // constrain gives the spaces of a reader their constraints, from space.LevelConstraints on. The limits change with them,
@@ -27,7 +28,7 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 		}
 		next := cloneDefinition(have)
 		next.Constraints, next.Source.Limits = declaredConstraints(want.Constraints), want.Source.Limits
-		if len(next.KeyNames()) == 0 {
+		if len(private.Space.KeyNames(&next)) == 0 {
 			next.KeyFields = want.KeyFields
 		}
 		if err := next.Validate(); err != nil {
@@ -35,7 +36,9 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 		}
 		for j := range next.Constraints {
 			// An index that a user has dropped since is not added again.
-			if k := &next.Constraints[j]; !slices.ContainsFunc(have.Constraints, func(x space.Constraint) bool { return x.Number != 0 && x.SameRule(k) }) {
+			k := &next.Constraints[j]
+			known := func(x space.Constraint) bool { return private.Space.NumberOf(&x) != 0 && private.Space.SameRule(&x, k) }
+			if !slices.ContainsFunc(have.Constraints, known) {
 				d.indexForeignKey(&next, k)
 			}
 		}
@@ -68,7 +71,7 @@ func (d *draft) indexForeignKey(def *space.Definition, key *space.Constraint) {
 // release makes a reader's space an ordinary one. Its constraints end with the reader, as its limits do.
 func (d *draft) release(id space.ID, reader *Reader) {
 	d.setSource(id, space.Source{})
-	if i, _ := d.spaceAt(id); !reader.Declared() {
+	if i, _ := d.spaceAt(id); !IsDeclared(reader) {
 		d.Spaces[i].Constraints = nil
 	}
 }

@@ -12,14 +12,12 @@ import (
 // because no member hosts it. Adding the reader replaces it.
 const KindDeclared = "spacegrid.declared"
 
-// Declared reports whether the reader is a placeholder of KindDeclared.
-//
-// Deprecated: It is internal to the grid.
-func (r *Reader) Declared() bool { return r.Kind == KindDeclared }
+// IsDeclared reports whether a reader is a placeholder of KindDeclared.
+func IsDeclared(r *Reader) bool { return r.Kind == KindDeclared }
 
 // declare adds or replaces a placeholder. It does nothing if the reader has been added.
 func (c *AddReader) declare(d *draft) Reply {
-	if i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Name == c.Name }); i >= 0 && (!d.Readers[i].Declared() || d.Readers[i].Config == c.Config) {
+	if i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Name == c.Name }); i >= 0 && (!IsDeclared(&d.Readers[i]) || d.Readers[i].Config == c.Config) {
 		return Reply{}
 	}
 	d.withdraw(c.Name)
@@ -41,14 +39,14 @@ func (c *AddReader) declare(d *draft) Reply {
 
 // withdraw removes the placeholder of a reader, if there is one.
 func (d *draft) withdraw(name string) {
-	if i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Name == name && r.Declared() }); i >= 0 && d.Level >= space.LevelSharedTables {
+	if i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Name == name && IsDeclared(&r) }); i >= 0 && d.Level >= space.LevelSharedTables {
 		(&RemoveReader{Number: d.Readers[i].Number, Finish: true}).apply(d)
 	}
 }
 
 // bindDeclared ties a space to the placeholder that names it. A space that no reader could fill stays as it is.
 func (d *draft) bindDeclared(name string) {
-	i := slices.IndexFunc(d.Readers, func(r Reader) bool { return r.Declared() && slices.Contains(strings.Split(r.Config, ","), name) })
+	i := slices.IndexFunc(d.Readers, func(r Reader) bool { return IsDeclared(&r) && slices.Contains(strings.Split(r.Config, ","), name) })
 	if i < 0 || d.Level < space.LevelSharedTables {
 		return
 	}

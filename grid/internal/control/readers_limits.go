@@ -4,6 +4,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const kindSetLimits commandKind = 99
@@ -30,7 +31,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 	if c.Columns == (columnrule.Table{}) {
 		source.Limits = c.Limits
 	} else {
-		source.Columns = c.Columns
+		private.Space.SetColumnRules(&source, c.Columns)
 	}
 	if source == def.Source {
 		return Reply{}
@@ -42,7 +43,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Reply {
 	next := *def
 	next.Source = source
-	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || source.Columns != columnrule.Table{}) {
+	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || private.Space.ColumnRules(&source) != columnrule.Table{}) {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	d.setSource(def.ID, source)
@@ -72,10 +73,12 @@ func (s *State) allowsLimits(command Command) Reply {
 
 // The command is encoded as a definition that has nothing else.
 func (c *SetLimits) encode(e *codec.Encoder) {
-	PutDefinition(e, &space.Definition{ID: c.Space, Source: space.Source{Number: c.Reader, Limits: c.Limits, Columns: c.Columns}})
+	def := space.Definition{ID: c.Space, Source: space.Source{Number: c.Reader, Limits: c.Limits}}
+	private.Space.SetColumnRules(&def.Source, c.Columns)
+	PutDefinition(e, &def)
 }
 
 func decodeSetLimits(d *codec.Decoder) *SetLimits {
 	def := ReadDefinition(d)
-	return &SetLimits{Space: def.ID, Reader: def.Source.Number, Limits: def.Source.Limits, Columns: def.Source.Columns}
+	return &SetLimits{Space: def.ID, Reader: def.Source.Number, Limits: def.Source.Limits, Columns: private.Space.ColumnRules(&def.Source)}
 }

@@ -42,7 +42,7 @@ type Scale struct {
 	// in the others. A fixed number of groups leaves it set, so that a cold start, which forgets that
 	// number, returns to this policy. From space.LevelOnePhase on.
 	preferOne bool
-	// fewest replaces the rule of preferOne, which is set with it: see SetScale.FewestGroups. planned is
+	// fewest replaces the rule of preferOne, which is set with it: see WithFewestGroups. planned is
 	// the number of the last PlanGroups until it is carried out, and otherwise 0. From space.LevelGroups on.
 	fewest  bool
 	planned int

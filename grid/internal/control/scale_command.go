@@ -38,11 +38,18 @@ type SetScale struct {
 	// PreferOneGroup keeps one group while there are no more active members than copies, and one for
 	// each member beyond that. It excludes Groups, and needs space.LevelOnePhase.
 	PreferOneGroup bool
-	// FewestGroups keeps one group for each whole set of as many members as copies, and at least one. The
-	// other members hold no data until one is lost, or needs half of its memory. Groups merge only if every
-	// member stays below a third of its memory. New clusters start with it. It excludes Groups and
-	// PreferOneGroup, and needs space.LevelGroups.
-	FewestGroups bool
+
+	fewestGroups bool // see WithFewestGroups
+}
+
+// WithFewestGroups returns c with the policy that keeps one group for each whole set of as many members as copies, and at
+// least one. The other members hold no data until one is lost, or needs half of its memory. Groups merge only if every
+// member stays below a third of its memory. New clusters start with it. It excludes Groups and PreferOneGroup, and needs
+// space.LevelGroups.
+func WithFewestGroups(c *SetScale) *SetScale {
+	fewest := *c
+	fewest.fewestGroups = true
+	return &fewest
 }
 
 // MovePartition begins to move a partition to another group. It is refused with [CodeBusy]
@@ -136,10 +143,10 @@ func (c *SetScale) encode(e *codec.Encoder) {
 	putPace(e, Pace{c.LostAfter, c.GrowAfter, c.ShrinkAfter, c.CopyRate})
 	e.Int(int64(c.Groups))
 	codec.PutOptional(e, c.Manual, func(e *codec.Encoder, v *bool) { e.Bool(*v) })
-	if c.PreferOneGroup || c.FewestGroups { // earlier releases reject the extra bytes
+	if c.PreferOneGroup || c.fewestGroups { // earlier releases reject the extra bytes
 		e.Bool(c.PreferOneGroup)
 	}
-	if c.FewestGroups {
+	if c.fewestGroups {
 		e.Bool(true)
 	}
 }
@@ -181,7 +188,7 @@ func decodeScaling(d *codec.Decoder, kind commandKind) Command {
 		return &SetScale{
 			LostAfter: p.LostAfter, GrowAfter: p.GrowAfter, ShrinkAfter: p.ShrinkAfter, CopyRate: p.CopyRate,
 			Groups: int(d.Int()), Manual: codec.Optional(d, (*codec.Decoder).Bool), PreferOneGroup: d.More() && d.Bool(),
-			FewestGroups: d.More() && d.Bool(),
+			fewestGroups: d.More() && d.Bool(),
 		}
 	case kindMovePartition:
 		return &MovePartition{Partition: readPartition(d), To: readGroupID(d)}

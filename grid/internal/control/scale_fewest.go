@@ -51,7 +51,7 @@ func (c *PlanGroups) apply(d *draft) Reply {
 // allowsFewest refuses the policy and its command below their level.
 func (s *State) allowsFewest(command Command) Reply {
 	set, _ := command.(*SetScale)
-	if s.Level >= space.LevelGroups || command.kind() != kindPlanGroups && (set == nil || !set.FewestGroups) {
+	if s.Level >= space.LevelGroups || command.kind() != kindPlanGroups && (set == nil || !set.fewestGroups) {
 		return Reply{}
 	}
 	reply := refuse(CodeLevel, "groups fewest needs level %d, and the grid is at %d", space.LevelGroups, s.Level)
@@ -59,7 +59,7 @@ func (s *State) allowsFewest(command Command) Reply {
 	return reply
 }
 
-// KeepsFewestGroups reports whether the cluster has the policy of [SetScale.FewestGroups]. It is false
+// KeepsFewestGroups reports whether the cluster has the policy of [WithFewestGroups]. It is false
 // while the number of groups is fixed.
 func KeepsFewestGroups(s *State) bool { return s.scale.Follow && s.scale.fewest }
 

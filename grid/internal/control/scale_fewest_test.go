@@ -285,18 +285,18 @@ func TestFewestGroupsNeverOscillate(t *testing.T) {
 // An upgrade leaves the policy alone. The new one is set by a command, which needs its level.
 func TestFewestGroupsNeedTheirLevel(t *testing.T) {
 	c := formedWith(t, space.LevelTables, 4, Form{}, DefaultSettings(GroupsFewest))
-	for _, command := range []Command{&SetScale{FewestGroups: true}, &PlanGroups{Groups: 1}} {
+	for _, command := range []Command{WithFewestGroups(&SetScale{}), &PlanGroups{Groups: 1}} {
 		if c.gets(CodeLevel, command); Proposable(c.State(), EncodeCommand(command)).Code != CodeLevel {
 			t.Errorf("%T may be proposed to members that cannot read it", command)
 		}
 	}
 	c.gets(OK, &RaiseLevel{space.LevelGroups, c.State().Version})
 	c.gets(CodeConflict, &PlanGroups{Groups: 1, Version: c.State().Version})
-	c.gets(CodeInvalid, &SetScale{FewestGroups: true, Groups: 2})
+	c.gets(CodeInvalid, WithFewestGroups(&SetScale{Groups: 2}))
 	if len(c.State().Groups) != 4 || KeepsFewestGroups(c.State()) {
 		t.Fatal("a cluster that was formed at level 19 has the policy")
 	}
-	c.gets(OK, &SetScale{FewestGroups: true})
+	c.gets(OK, WithFewestGroups(&SetScale{}))
 	c.wants(4, true)
 	c.gets(OK, &PlanGroups{Groups: 1, Version: c.State().Version})
 	c.wants(1, true)

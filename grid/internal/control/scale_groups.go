@@ -13,8 +13,8 @@ func (c *SetScale) apply(d *draft) Reply {
 		return refuse(CodeInvalid, "%d groups: want 1 to %d", c.Groups, most)
 	case c.Groups != 0 && c.PreferOneGroup:
 		return refuse(CodeInvalid, "set either Groups or PreferOneGroup")
-	case c.FewestGroups && (c.Groups != 0 || c.PreferOneGroup):
-		return refuse(CodeInvalid, "FewestGroups excludes Groups and PreferOneGroup")
+	case c.fewestGroups && (c.Groups != 0 || c.PreferOneGroup):
+		return refuse(CodeInvalid, "the policy of the fewest groups excludes Groups and PreferOneGroup")
 	case c.GrowAfter < 0 || c.ShrinkAfter < 0:
 		return refuse(CodeInvalid, "a delay cannot be negative")
 	case c.CopyRate != 0 && c.CopyRate < MinCopyRate:
@@ -24,8 +24,8 @@ func (c *SetScale) apply(d *draft) Reply {
 	switch {
 	case c.Groups > 0:
 		x.Follow, x.Groups = false, c.Groups
-	case c.Groups < 0, c.PreferOneGroup, c.FewestGroups:
-		x.Follow, x.Groups, x.preferOne, x.fewest = true, 0, c.PreferOneGroup || c.FewestGroups, c.FewestGroups
+	case c.Groups < 0, c.PreferOneGroup, c.fewestGroups:
+		x.Follow, x.Groups, x.preferOne, x.fewest = true, 0, c.PreferOneGroup || c.fewestGroups, c.fewestGroups
 	}
 	if c.Manual != nil {
 		x.Manual = *c.Manual

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 func (c *CreateSpace) apply(d *draft) Reply {
@@ -118,7 +119,7 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	c.alterFields(&def)
 	c.alterConstraints(&def)
 	// A reader may have declared the field under its new name since the sender has looked.
-	def.AddAliases(slices.DeleteFunc(slices.Clone(c.AddAliases), func(a space.Alias) bool { return d.Spaces[i].Declares(a.Name) }))
+	private.Space.AddAliases(&def, slices.DeleteFunc(slices.Clone(c.schema.AddAliases), func(a space.Alias) bool { return private.Space.Declares(&d.Spaces[i], a.Name) }))
 	if c.Lease != nil {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -22,7 +23,7 @@ func (h *Handle) alterConstraints(ctx context.Context, name string, c *control.A
 	if err := h.NeedLevel(ctx, space.LevelConstraints, "a constraint"); err != nil {
 		return space.Definition{}, err
 	}
-	if err := (&space.Definition{Name: name, Shape: space.ShapeFields, Constraints: c.AddConstraints}).Validate(); err != nil {
+	if err := (&space.Definition{Name: name, Shape: space.ShapeFields, Constraints: control.SchemaOf(c).AddConstraints}).Validate(); err != nil {
 		return space.Definition{}, err
 	}
 	before, err := h.Describe(ctx, name)
@@ -33,7 +34,7 @@ func (h *Handle) alterConstraints(ctx context.Context, name string, c *control.A
 	if _, err := h.Router.Control(ctx, c); err != nil {
 		return space.Definition{}, AsRefusal(err)
 	}
-	def, err := h.awaitVerified(ctx, name, c.AddConstraints)
+	def, err := h.awaitVerified(ctx, name, control.SchemaOf(c).AddConstraints)
 	if _, broken := errors.AsType[*space.ConstraintError](err); broken {
 		if _, kept := h.Router.Control(ctx, undoConstraints(&before, c)); kept != nil {
 			err = fmt.Errorf("%w; the constraint could not be dropped again, and applies to later writes: %s", err, kept.Error())
@@ -45,14 +46,15 @@ func (h *Handle) alterConstraints(ctx context.Context, name string, c *control.A
 // withStoredNames returns the alteration with the aliases in its constraints resolved, since entries do not have those names.
 func (h *Handle) withStoredNames(def *space.Definition, c *control.AlterSpace) *control.AlterSpace {
 	stored := *c
-	stored.AddConstraints = nil
-	for i := range c.AddConstraints {
-		parent, exists := h.Router.State().Space(c.AddConstraints[i].Parent)
+	added := slices.Clone(control.SchemaOf(c).AddConstraints)
+	for i := range added {
+		parent, exists := h.Router.State().Space(added[i].Parent)
 		if !exists {
 			parent = &space.Definition{}
 		}
-		stored.AddConstraints = append(stored.AddConstraints, declared.RenamedConstraint(&c.AddConstraints[i], def.StoredName, parent.StoredName))
+		added[i] = declared.RenamedConstraint(&added[i], private.Space.StoredNames(def), private.Space.StoredNames(parent))
 	}
+	control.SchemaOf(&stored).AddConstraints = added
 	return &stored
 }
 
@@ -79,7 +81,7 @@ func verified(def *space.Definition, added []space.Constraint) (done bool, err e
 	done = true
 	for i := range added {
 		want := &added[i]
-		at := slices.IndexFunc(def.Constraints, func(c space.Constraint) bool { return c.SameRule(want) })
+		at := slices.IndexFunc(def.Constraints, func(c space.Constraint) bool { return private.Space.SameRule(&c, want) })
 		violation := &space.ConstraintError{Space: def.Name, Name: want.Name, Kind: want.Kind}
 		switch {
 		case want.Kind == space.Referenced:
@@ -89,7 +91,7 @@ func verified(def *space.Definition, added []space.Constraint) (done bool, err e
 				Hint: "another process may have found one that breaks it; add it again to see which",
 			}
 		case def.Constraints[at].Violation != "":
-			refusal := violation.Because("%s", def.Constraints[at].Violation)
+			refusal := private.Space.Because(violation, "%s", def.Constraints[at].Violation)
 			refusal.Hint = "the constraint was not added; correct the stored entries first"
 			return false, refusal
 		default:
@@ -101,10 +103,12 @@ func verified(def *space.Definition, added []space.Constraint) (done bool, err e
 
 // undoConstraints returns the alteration that gives a space back the constraints that it had before c.
 func undoConstraints(before *space.Definition, c *control.AlterSpace) *control.AlterSpace {
-	undo := &control.AlterSpace{Space: c.Space, AddConstraints: before.Constraints}
-	for _, added := range c.AddConstraints {
-		if !slices.ContainsFunc(before.Constraints, func(old space.Constraint) bool { return old.SameRule(&added) }) {
-			undo.DropConstraints = append(undo.DropConstraints, added.Name)
+	undo := &control.AlterSpace{Space: c.Space}
+	schema := control.SchemaOf(undo)
+	schema.AddConstraints = before.Constraints
+	for _, added := range control.SchemaOf(c).AddConstraints {
+		if !slices.ContainsFunc(before.Constraints, func(old space.Constraint) bool { return private.Space.SameRule(&old, &added) }) {
+			schema.DropConstraints = append(schema.DropConstraints, added.Name)
 		}
 	}
 	return undo

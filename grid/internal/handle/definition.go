@@ -112,7 +112,7 @@ func (h *Handle) AlterSpace(ctx context.Context, name string, c *control.AlterSp
 			return space.Definition{}, err
 		}
 	}
-	if len(c.AddConstraints)+len(c.DropConstraints) > 0 {
+	if schema := control.SchemaOf(c); len(schema.AddConstraints)+len(schema.DropConstraints) > 0 {
 		return h.alterConstraints(ctx, name, c)
 	}
 	if _, err := h.Router.Control(ctx, c); err != nil {

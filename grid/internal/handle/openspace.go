@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 )
 
@@ -50,7 +51,7 @@ func (h *Handle) OpenSpace(ctx context.Context, l *typed.Layout, name string, o 
 	if alter != nil {
 		aliases := def.Aliases // the grid may not have them yet
 		def, err = h.AlterSpace(ctx, name, alter)
-		def.AddAliases(aliases)
+		private.Space.AddAliases(&def, aliases)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -92,7 +93,8 @@ func (h *Handle) alterationFor(ctx context.Context, l *typed.Layout, def *space.
 	if err != nil {
 		return nil, err
 	}
-	alter := &control.AlterSpace{Space: def.ID, AddConstraints: h.missingConstraints(def, &wanted)}
+	alter, constraints := &control.AlterSpace{Space: def.ID}, h.missingConstraints(def, &wanted)
+	control.SchemaOf(alter).AddConstraints = constraints
 	if alter.AddIndexes, err = missingIndexes(l, def, &wanted); err != nil {
 		return nil, err
 	}
@@ -102,7 +104,7 @@ func (h *Handle) alterationFor(ctx context.Context, l *typed.Layout, def *space.
 	if tablemode.Is(ctx) && typed.KnowsColumns(def) { // a declaration would pass for a column
 		alter.AddFields = slices.DeleteFunc(alter.AddFields, func(f space.Field) bool {
 			name, _, _ := strings.Cut(f.Path, ".")
-			return !def.Declares(name)
+			return !private.Space.Declares(def, name)
 		})
 	}
 	if o.MemoryLimit != 0 && o.MemoryLimit != def.MemoryLimit {
@@ -114,7 +116,7 @@ func (h *Handle) alterationFor(ctx context.Context, l *typed.Layout, def *space.
 	if o.Lease != 0 && o.Lease != def.Lease {
 		alter.Lease = &o.Lease
 	}
-	if len(alter.AddIndexes)+len(alter.AddFields)+len(alter.AddConstraints) == 0 && alter.MemoryLimit == nil && alter.Evict == nil && alter.Lease == nil {
+	if len(alter.AddIndexes)+len(alter.AddFields)+len(constraints) == 0 && alter.MemoryLimit == nil && alter.Evict == nil && alter.Lease == nil {
 		return nil, nil //nolint:nilnil // it lacks nothing
 	}
 	return alter, nil

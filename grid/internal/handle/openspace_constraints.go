@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // missingConstraints returns the constraints that an existing space lacks under any name. A reader's space has those of
@@ -47,7 +48,7 @@ func sameCondition(a, b string) bool {
 // checkKeyFields refuses a struct whose key is spelled from other fields than the space's, where either has several. A
 // space without key fields accepts any. A reader's also accepts a single field for the whole key, as it did before it had them.
 func checkKeyFields(l *typed.Layout, def *space.Definition) error {
-	has, want := def.KeyNames(), l.KeyNames()
+	has, want := private.Space.KeyNames(def), l.KeyNames()
 	if has == nil || slices.Equal(has, want) || len(want) == 1 && (len(has) == 1 || def.Source.Number != 0) {
 		return nil
 	}

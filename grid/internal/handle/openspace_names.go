@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 )
 
@@ -47,10 +48,12 @@ func (h *Handle) declareRenames(ctx context.Context, l *typed.Layout, def *space
 			return space.Definition{}, err
 		}
 		if len(missing) == 0 || attempt == aliasAttempts || h.Router.State().Level < space.LevelConstraints {
-			current.AddAliases(missing)
+			private.Space.AddAliases(&current, missing)
 			return current, nil
 		}
-		current, err = h.AlterSpace(ctx, def.Name, &control.AlterSpace{Space: def.ID, AddAliases: missing})
+		alter := &control.AlterSpace{Space: def.ID}
+		control.SchemaOf(alter).AddAliases = missing
+		current, err = h.AlterSpace(ctx, def.Name, alter)
 		if err != nil {
 			return space.Definition{}, err
 		}
@@ -60,7 +63,7 @@ func (h *Handle) declareRenames(ctx context.Context, l *typed.Layout, def *space
 func (h *Handle) missingAliases(ctx context.Context, l *typed.Layout, def *space.Definition) (missing []space.Alias, _ error) {
 	for i := range l.Stored {
 		f := &l.Stored[i]
-		if f.Was == "" || def.StoredName(f.Name) == def.StoredName(f.Was) {
+		if f.Was == "" || private.Space.StoredName(def, f.Name) == private.Space.StoredName(def, f.Was) {
 			continue
 		}
 		stored, err := h.storedName(ctx, def, f)
@@ -68,7 +71,7 @@ func (h *Handle) missingAliases(ctx context.Context, l *typed.Layout, def *space
 			return nil, err
 		}
 		for _, name := range []string{f.Name, f.Was} {
-			if name != stored && def.StoredName(name) == name {
+			if name != stored && private.Space.StoredName(def, name) == name {
 				missing = append(missing, space.Alias{Name: name, Stored: stored})
 			}
 		}
@@ -79,7 +82,7 @@ func (h *Handle) missingAliases(ctx context.Context, l *typed.Layout, def *space
 // storedName finds the name under which an existing space has a renamed field. In doubt that is the former one, since the
 // version that knows only it may be running.
 func (h *Handle) storedName(ctx context.Context, def *space.Definition, f *gocodec.StoredField) (string, error) {
-	if def.Declares(def.StoredName(f.Name)) && def.Declares(def.StoredName(f.Was)) {
+	if private.Space.Declares(def, private.Space.StoredName(def, f.Name)) && private.Space.Declares(def, private.Space.StoredName(def, f.Was)) {
 		return "", &control.Error{
 			Code:   control.CodeSpaceConflict,
 			Detail: fmt.Sprintf("space %q declares both %s and %s, so one cannot be the former name of the other: remove the option was, or one of the fields", def.Name, f.Was, f.Name),

@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 )
 
@@ -134,7 +135,7 @@ func (h *Handle) queryGroup(ctx context.Context, q rpc.Match, o QueryOptions, li
 
 // NeedLevelFor rejects an encoded condition that some members may not be able to decode.
 func (h *Handle) NeedLevelFor(ctx context.Context, condition []byte) error {
-	if predicate.HasCasts(condition) {
+	if private.Predicate.HasCasts(condition) {
 		return h.NeedLevel(ctx, space.LevelColumns, "a cast of a column")
 	}
 	if predicate.HasDecimals(condition) {

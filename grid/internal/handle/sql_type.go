@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // needLevelOfTypes refuses declarations that a member of an earlier release would take for unknown settings.
@@ -21,9 +22,9 @@ func (h *Handle) needLevelOfTypes(ctx context.Context, fields []space.Field) err
 		}
 	}
 	switch def := (space.Definition{Fields: fields}); {
-	case def.HasColumns():
+	case private.Space.HasColumns(&def):
 		return h.NeedLevel(ctx, space.LevelColumns, "the mark of a column")
-	case def.HasSQLTypes():
+	case private.Space.HasSQLTypes(&def):
 		return h.NeedLevel(ctx, space.LevelConstraints, "an SQL type")
 	case def.HasDecimals():
 		return h.NeedLevel(ctx, space.LevelDecimal, "a decimal field")
@@ -34,7 +35,7 @@ func (h *Handle) needLevelOfTypes(ctx context.Context, fields []space.Field) err
 // StoredKey returns a key as a space stores it, which differs only if its key fields have SQL types.
 func (h *Handle) StoredKey(id space.ID, key []byte) []byte {
 	if def, ok := h.Router.State().SpaceByID(id); ok {
-		return def.StoredKey(key)
+		return private.Space.StoredKey(def, key)
 	}
 	return key
 }

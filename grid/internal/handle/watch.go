@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // EventKind is the type of an event.
@@ -312,7 +313,7 @@ func (w *Watcher) classify(c *space.Change, shape space.Shape) (EventKind, bool)
 	case space.Removed:
 		return Removed, before
 	case space.Claimed:
-		return Claimed, w.claims && !c.EditsClaim() && (c.Before == nil || before)
+		return Claimed, w.claims && !private.Space.EditsClaim(c) && (c.Before == nil || before)
 	case space.Released:
 		if w.claims {
 			return Released, after || before

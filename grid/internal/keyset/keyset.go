@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // The number of entries in a page, by default and at most.
@@ -45,10 +46,10 @@ func New(def, current *space.Definition, orderBy, cursor string, limit int) (*Qu
 	q.Sort.By, q.Sort.Descending = strings.CutPrefix(orderBy, "-")
 	if current != nil {
 		_, q.Sort.Decimal = current.Decimal(q.Sort.By)
-		if err := q.bindColumn(current.Column(q.Sort.By)); err != nil {
+		if err := q.bindColumn(private.Space.Column(current, q.Sort.By)); err != nil {
 			return nil, err
 		}
-		if err := q.bindSQLType(sqltype.Type(current.SQLType(q.Sort.By))); err != nil {
+		if err := q.bindSQLType(sqltype.Type(private.Space.SQLType(current, q.Sort.By))); err != nil {
 			return nil, err
 		}
 	}
@@ -78,7 +79,7 @@ func (q *Query) bindSQLType(t sqltype.Type) error {
 		}
 	}
 	if t.Kind() == sqltype.Enum {
-		q.Sort.Enum = string(t)
+		private.Space.SQLOrder(&q.Sort).Enum = string(t)
 	}
 	return nil
 }
@@ -90,7 +91,8 @@ func (q *Query) bindColumn(c sqltype.Column) error {
 			Hint: c.Hint(q.Sort.By),
 		}
 	}
-	q.Sort.NullsLast, q.Sort.Cast = c.NullsLast(), uint8(c.Cast())
+	sql := private.Space.SQLOrder(&q.Sort)
+	sql.NullsLast, sql.Cast = c.NullsLast(), uint8(c.Cast())
 	return nil
 }
 
@@ -113,12 +115,13 @@ func (q *Query) Cursor(position []byte) string {
 		return ""
 	}
 	// The labels of an enum count, since a new one moves the ranks.
-	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s%s", q.def.Name, q.orderBy, position, q.Sort.Enum))
+	sql := private.Space.SQLOrder(&q.Sort)
+	sum := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %s%s", q.def.Name, q.orderBy, position, sql.Enum))
 	if q.Sort.Decimal { // a cursor from before the declaration is a position in another order
 		sum = ^sum
 	}
-	if q.Sort.NullsLast { // so is one from before the mark
-		sum += 1 + uint32(q.Sort.Cast)
+	if sql.NullsLast { // so is one from before the mark
+		sum += 1 + uint32(sql.Cast)
 	}
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(slices.Clip(position), sum))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
@@ -14,7 +15,7 @@ import (
 // unhostedStatus returns what a member reports of a reader that it does not host. No member hosts a placeholder, so all
 // report why it waits.
 func unhostedStatus(r *cluster.Reader) overview.Reader {
-	if !r.Declared() {
+	if !control.IsDeclared(r) {
 		return overview.Reader{Name: r.Name}
 	}
 	return overview.Reader{Name: r.Name, Term: 1, State: overview.ReaderWaiting, Trouble: fmt.Sprintf(
@@ -23,7 +24,7 @@ func unhostedStatus(r *cluster.Reader) overview.Reader {
 
 // storedConfig returns the settings of a reader, or "" for a placeholder.
 func storedConfig(r *cluster.Reader) string {
-	if r.Declared() {
+	if control.IsDeclared(r) {
 		return ""
 	}
 	return r.Config
@@ -33,7 +34,7 @@ func storedConfig(r *cluster.Reader) string {
 func filled(state *cluster.State, def *space.Definition) bool {
 	for i := range state.Readers {
 		if r := &state.Readers[i]; r.Number == def.Source.Number {
-			return !r.Declared()
+			return !control.IsDeclared(r)
 		}
 	}
 	return false

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -41,7 +42,7 @@ func (m *Manager) nextIDs(ctx context.Context, request []byte) ([]int64, error) 
 			return nil, noIDs(fmt.Sprintf("space %q has no sequence, because no reader with owner: grid fills it", q.Space))
 		}
 	}
-	if reader.Declared() {
+	if control.IsDeclared(reader) {
 		return nil, &space.Error{
 			Code: space.CodeLoading, Detail: fmt.Sprintf("space %q waits for reader %s and its database", q.Space, reader.Name),
 			Hint: "nothing was written; spacegrid doctor shows why",

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // observedLayouts are the layouts of a reader's tables, as a read that began at some time found them.
@@ -153,7 +154,7 @@ func alteration(def *space.Definition, before, after []space.Field) *cluster.Alt
 	}
 	for _, now := range after {
 		if complete && find(before, now.Path) == nil && find(def.Fields, now.Path) == nil {
-			if !def.HasColumns() {
+			if !private.Space.HasColumns(def) {
 				now.Column = ""
 			}
 			c.AddFields = append(c.AddFields, now)

@@ -25,7 +25,7 @@ import (
 // The verbs of a Request.
 const (
 	DoCheck  = "reader-check"  // answers with a Checked
-	DoStatus = "reader-status" // answers with this member's part of each overview.Reader
+	DoStatus = "reader-status" // answers with this member's part of each status, as overview.ReaderReports
 	DoVerify = "reader-verify" // answers with a Comparison for each table
 )
 
@@ -322,7 +322,7 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	case DoIDs:
 		return marshal(m.nextIDs(ctx, request))
 	case DoStatus:
-		return json.Marshal(m.freshStatuses(ctx, q.Reader))
+		return json.Marshal(overview.ReaderReports(m.freshStatuses(ctx, q.Reader)))
 	case DoCheck:
 		return marshal(m.check(ctx, &q))
 	case DoVerify:

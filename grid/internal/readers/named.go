@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
@@ -229,10 +230,10 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 		if s.exists && problemOf(&s.row) == nil {
 			patches, _ = (&rereadPolicy{all: true}).patches(s.entry.Value, s.row.Value, func(string) bool { return false })
 		}
-		op := def.PatchOp(&s.entry, patches)
+		op := private.Space.PatchOp(def, &s.entry, patches)
 		switch {
 		case s.entry.Version == 0 && !s.unread:
-			op = def.PatchOp(&s.entry, nil) // it fails if a claim hides the entry
+			op = private.Space.PatchOp(def, &s.entry, nil) // it fails if a claim hides the entry
 		case s.held, s.exists && problemOf(&s.row) != nil:
 			found.stuck[table] = string(s.Key)
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -59,7 +60,11 @@ func newOwnedTables(r *run) *ownedTables {
 
 // askRound returns the number of a round that begins after the call.
 func (o *ownedTables) askRound() (round uint64) {
-	o.progress.update(func(s *overview.Reader) { s.RoundsAsked++; round = s.RoundsAsked })
+	o.progress.update(func(s *overview.Reader) {
+		rounds := overview.RoundsOf(s)
+		rounds.Asked++
+		round = rounds.Asked
+	})
 	wake.Signal(o.wake)
 	return round
 }
@@ -70,7 +75,7 @@ func (o *ownedTables) awaitRound(ctx context.Context) {
 	defer cancel()
 	for round := o.askRound(); ; {
 		done := o.rounds.Changed()
-		if o.progress.read().RoundsDone >= round {
+		if o.progress.rounds().Done >= round {
 			return
 		}
 		select {
@@ -116,7 +121,7 @@ func (o *ownedTables) loop(ctx context.Context) {
 
 // step brings all tables up to date as far as it can without waiting for their rereaders, and publishes the status.
 func (o *ownedTables) step(ctx context.Context) {
-	asked := o.progress.read().RoundsAsked
+	asked := o.progress.rounds().Asked
 	done, differences := asked, []string(nil)
 	db := o.db.Load()
 	switch {
@@ -139,7 +144,8 @@ func (o *ownedTables) step(ctx context.Context) {
 				o.log.Warn("the entries cannot be kept equal to their rows", "what", text)
 			}
 		}
-		s.RoundsDone, s.Differences = max(s.RoundsDone, done), differences
+		rounds := overview.RoundsOf(s)
+		rounds.Done, s.Differences = max(rounds.Done, done), differences
 	})
 	o.rounds.Notify()
 }
@@ -207,8 +213,8 @@ func (o *ownedTables) newTables(db *database, from source.Rereader) (tables []*o
 func (o *ownedTables) releaseSink(ctx context.Context) error {
 	spaces := o.router.State().Spaces
 	for i := range spaces {
-		if s := &spaces[i].Source; s.Number == o.reader.Number && s.Columns.Version() != 0 {
-			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: columnrule.NewTable(0, s.Columns.List())}); err != nil {
+		if s := &spaces[i].Source; s.Number == o.reader.Number && private.Space.ColumnRules(s).Version() != 0 {
+			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: columnrule.NewTable(0, private.Space.ColumnRules(s).List())}); err != nil {
 				return err
 			}
 		}

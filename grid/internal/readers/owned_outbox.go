@@ -62,7 +62,7 @@ func (b *outbox) loop(ctx context.Context, reported chan struct{}) {
 		if !ok || b.router.State().Level < space.LevelSharedTables {
 			return
 		}
-		report := outboxReport{round: b.progress.read().RoundsAsked}
+		report := outboxReport{round: b.progress.rounds().Asked}
 		err := b.handOverAll(ctx, records)
 		if err == nil && !db.shares() {
 			return

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -29,7 +30,7 @@ type ownedTable struct {
 	record  *columnsRecord // nil until the first has been read or made
 	stored  space.Seq      // the version of its entry, or 0
 	version string         // of the catalog when it was last compared
-	// enforced is what every partition is known to have as Source.Columns, and tooLarge says that it lacks the defaults.
+	// enforced is what every partition is known to have as column rules, and tooLarge says that it lacks the defaults.
 	enforced columnrule.Table
 	tooLarge bool
 
@@ -49,7 +50,7 @@ func (t *ownedTable) definition() (*space.Definition, error) {
 
 func (t *ownedTable) hasRules() bool {
 	def, err := t.definition()
-	return err == nil && def.Source.Columns.List() != nil
+	return err == nil && private.Space.ColumnRules(&def.Source).List() != nil
 }
 
 // step compares the table with its record, unless version is empty because the database is away. It then updates the
@@ -192,28 +193,28 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 		return err
 	}
 	want := *def
-	want.Source.Columns = columnrule.NewTable(t.record.Table.Version, t.record.columns(true))
+	private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(true)))
 	if t.tooLarge = want.Validate() != nil; t.tooLarge {
-		want.Source.Columns = columnrule.NewTable(t.record.Table.Version, t.record.columns(false))
+		private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(false)))
 	}
 	if err := want.Validate(); err != nil {
 		return databaseError{fmt.Errorf("the sink waits, because the space has no room for the state of the columns (map fewer, or turn enforce off): %w", err)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if def.Source.Columns != want.Source.Columns {
+	if private.Space.ColumnRules(&def.Source) != private.Space.ColumnRules(&want.Source) {
 		t.enforced = columnrule.Table{}
-		if _, err := t.router.Control(ctx, &control.SetLimits{Space: def.ID, Reader: t.reader.Number, Columns: want.Source.Columns}); err != nil {
+		if _, err := t.router.Control(ctx, &control.SetLimits{Space: def.ID, Reader: t.reader.Number, Columns: private.Space.ColumnRules(&want.Source)}); err != nil {
 			return err
 		}
 	}
-	if t.enforced == want.Source.Columns {
+	if t.enforced == private.Space.ColumnRules(&want.Source) {
 		return nil
 	}
 	if err := t.awaitColumns(ctx, &want); err != nil {
 		return err
 	}
-	t.enforced = want.Source.Columns
+	t.enforced = private.Space.ColumnRules(&want.Source)
 	return nil
 }
 
@@ -246,11 +247,11 @@ func (t *ownedTable) plan(ctx context.Context, round uint64) error {
 	return nil
 }
 
-// awaitColumns blocks until every partition has the Source.Columns of a definition.
+// awaitColumns blocks until every partition has the column rules of a definition.
 func (t *ownedTable) awaitColumns(ctx context.Context, def *space.Definition) error {
 	var calls []*cluster.Call
 	for p, at := range newPositions(len(t.router.State().Table)) {
-		calls = append(calls, &cluster.Call{Partition: space.PartitionID(p), Ops: []space.Op{def.CheckColumnsOp([]byte(at.tag))}})
+		calls = append(calls, &cluster.Call{Partition: space.PartitionID(p), Ops: []space.Op{private.Space.CheckColumnsOp(def, []byte(at.tag))}})
 	}
 	for {
 		t.router.Do(ctx, slices.Clone(calls))
@@ -282,7 +283,7 @@ func (t *ownedTable) recall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.stored = entries[0].Version; t.stored == 0 || def.Source.Columns == (columnrule.Table{}) { // the latter is from an earlier time with this reader
+	if t.stored = entries[0].Version; t.stored == 0 || private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) { // the latter is from an earlier time with this reader
 		return nil
 	}
 	text, _, _ := msgp.ReadString(field(entries[0].Value, "record"))

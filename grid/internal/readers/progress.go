@@ -68,6 +68,12 @@ func (p *progress) read() overview.Reader {
 	return s
 }
 
+func (p *progress) rounds() overview.Rounds {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return *overview.RoundsOf(&p.status)
+}
+
 // settledLocked reports whether the host is past its load.
 func (p *progress) settledLocked() bool {
 	return p.status.State == overview.ReaderFollowing || p.status.State == overview.ReaderLoaded

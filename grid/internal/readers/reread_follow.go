@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // This file has the pure rules by which the entries of a followed table come and go with their rows.
@@ -87,7 +88,7 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		put.Mode = space.ModeInsert
 		v.op, v.complete = put, true
 	case absent && (k.migrating || record.Seq != 0):
-		v.op, v.probe, v.record = def.PatchOp(e, nil), true, record
+		v.op, v.probe, v.record = private.Space.PatchOp(def, e, nil), true, record
 	case absent:
 		w.settle(v.key, k, v.watermark, true)
 	case !exists, k.foreign && found.Outside[v.key] && !later:

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // rereadKeys is how many keys one query reads again.
@@ -132,7 +133,7 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 			return v, false
 		}
 	case e.Version == 0 && k.migrating:
-		v.op, v.probe = def.PatchOp(e, nil), true
+		v.op, v.probe = private.Space.PatchOp(def, e, nil), true
 		return v, false
 	case e.Version == 0:
 		w.drop(key)
@@ -156,7 +157,7 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 			w.settle(key, k, v.watermark, v.complete)
 			break
 		}
-		if v.op = def.PatchOp(e, patches); len(v.op.Value) <= space.MaxValueBytes {
+		if v.op = private.Space.PatchOp(def, e, patches); len(v.op.Value) <= space.MaxValueBytes {
 			return v, false
 		}
 		w.block(key, obstacleUnfit, now)

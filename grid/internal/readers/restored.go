@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
@@ -157,7 +158,7 @@ func (v *verifier) deleteRows(ctx context.Context, missing [][]byte) (deleted in
 // constraints hold as they did before.
 func (v *verifier) constraintMark() uint64 {
 	if def, ok := v.router.State().SpaceByID(v.id); ok && len(def.Constraints) > 0 {
-		return def.ConstraintNumber()
+		return private.Space.ConstraintNumber(def)
 	}
 	return 0
 }

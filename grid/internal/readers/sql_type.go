@@ -4,6 +4,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // followedField returns what a space should declare for a column whose derived field has changed from old to now. A space
@@ -13,7 +14,7 @@ func followedField(def *space.Definition, have, old, now space.Field) space.Fiel
 	isEnum := func(f space.Field) bool { return sqltype.Type(f.SQL).Kind() == sqltype.Enum }
 	switch {
 	case now.Type != old.Type, isEnum(have) && isEnum(now):
-	case have.SQL != old.SQL, !def.HasSQLTypes():
+	case have.SQL != old.SQL, !private.Space.HasSQLTypes(def):
 		now.SQL = have.SQL
 	}
 	if have.Column == "" || have.Column != old.Column && now.Type == old.Type {

@@ -149,7 +149,7 @@ func DecidedIn(p space.PartitionID, reply *space.Reply) (home space.PartitionID,
 	if reply.Seq != 0 || len(reply.Results) <= receiptAt || reply.Results[receiptAt].Count == 0 {
 		return p, false
 	}
-	if shared := reply.Results[0].Count; shared > 0 { // see space.SharedResponse
+	if shared := reply.Results[0].Count; shared > 0 { // see private.Space.SharedResponse
 		p = space.PartitionID(shared - 1)
 	}
 	return p, true

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -72,7 +73,7 @@ func sendInFrames(b []byte, send func([]byte) error) error {
 
 // withoutClaimEdits removes the changes that a subscriber without numbered fields would take for new claims.
 func withoutClaimEdits(it *FollowItem) *FollowItem {
-	edits := func(c space.Change) bool { return c.EditsClaim() }
+	edits := func(c space.Change) bool { return private.Space.EditsClaim(&c) }
 	if !slices.ContainsFunc(it.Changes, edits) {
 		return it
 	}

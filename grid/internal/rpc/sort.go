@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -20,14 +21,15 @@ func appendSort(dst []byte, s *space.Sort) []byte {
 	}
 	dst = wire.AppendBool(wire.AppendString(dst, s.By), s.Descending)
 	dst = binary.AppendUvarint(wire.AppendBytes(dst, s.After), uint64(s.Limit))
-	if s.Decimal || s.Enum != "" || s.NullsLast { // earlier releases refuse the byte
+	sql := private.Space.SQLOrder(s)
+	if s.Decimal || sql.Enum != "" || sql.NullsLast { // earlier releases refuse the byte
 		dst = wire.AppendBool(dst, s.Decimal)
 	}
-	if s.Enum != "" || s.NullsLast {
-		dst = wire.AppendString(dst, s.Enum)
+	if sql.Enum != "" || sql.NullsLast {
+		dst = wire.AppendString(dst, sql.Enum)
 	}
-	if s.NullsLast {
-		dst = binary.AppendUvarint(dst, uint64(s.Cast))
+	if sql.NullsLast {
+		dst = binary.AppendUvarint(dst, uint64(sql.Cast))
 	}
 	return dst
 }
@@ -42,11 +44,12 @@ func parseSort(p *wire.Parser) *space.Sort {
 		p.Fail(fmt.Errorf("a sorted page of %d entries, more than %d", limit, maxSortLimit))
 	}
 	s.Limit, s.Decimal = int(limit), p.Len() > 0 && p.Bool()
+	sql := private.Space.SQLOrder(s)
 	if p.Len() > 0 {
-		s.Enum = p.String(space.MaxExtraBytes)
+		sql.Enum = p.String(space.MaxExtraBytes)
 	}
 	if p.Len() > 0 {
-		s.NullsLast, s.Cast = true, uint8(min(p.Uvarint(), math.MaxUint8)) // a ranking refuses an unknown one
+		sql.NullsLast, sql.Cast = true, uint8(min(p.Uvarint(), math.MaxUint8)) // a ranking refuses an unknown one
 	}
 	return s
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // ChangePart is one argument of a change: a mutation ([Set], [Add], [Push], …), or a condition or
@@ -169,11 +170,11 @@ func ChangeOp(code space.OpCode, def *space.Definition, parts []ChangePart) (spa
 		switch part := p.(type) {
 		case Condition:
 			if len(def.Aliases) > 0 {
-				part = Renamed(part, def.StoredName)
+				part = Renamed(part, private.Space.StoredNames(def))
 			}
 			p = part.withDecimals(def).untyped(def)
 		case Mutation:
-			part.m.Field = def.StoredName(part.m.Field)
+			part.m.Field = private.Space.StoredName(def, part.m.Field)
 			if m, ok := part.forDecimal(def); ok {
 				p = m
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Codec converts between values of a struct type and entries, according to the type's tags.
@@ -192,7 +193,7 @@ func mergeRow(plan *gocodec.Plan, def *space.Definition, stored, fresh []byte) (
 	if err != nil {
 		return nil, err
 	}
-	for _, column := range def.Source.Columns.List() {
+	for _, column := range private.Space.ColumnRules(&def.Source).List() {
 		if merged, err = plan.WithCleared(stored, merged, column.Field); err != nil {
 			return nil, err
 		}

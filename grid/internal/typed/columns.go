@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // maxStrangeFields limits the undeclared fields for which a columnCheck refreshes the definition.
@@ -87,7 +88,7 @@ func (l *Layout) checkIncomplete(v *columnVerdict, stored []byte) error {
 		return l.missingColumn(v, func(name string) bool { _, has := msgp.Field(stored, name); return has })
 	}
 	for name := range msgp.EachField(stored) {
-		if !v.required[string(name)] && !v.def.Declares(string(name)) {
+		if !v.required[string(name)] && !private.Space.Declares(v.def, string(name)) {
 			l.columns.refreshFor(string(name))
 		}
 	}
@@ -117,7 +118,7 @@ func (l *Layout) verdict() *columnVerdict {
 				v.required[l.StoredName(f.Name)] = true
 			}
 		}
-		v.err = l.missingColumn(v, def.Declares)
+		v.err = l.missingColumn(v, func(name string) bool { return private.Space.Declares(def, name) })
 	}
 	l.columns.last.Store(v)
 	return v
@@ -141,7 +142,7 @@ func (l *Layout) missingColumn(v *columnVerdict, has func(name string) bool) err
 					l.GoType, f.GoName, f.Name, v.def.Name, l.otherColumns(v.def)),
 				Hint: fmt.Sprintf("if the column was renamed, tag the field `grid:\"NEW,was=%s\"`; otherwise correct the tag, add the column, or add the option optional", f.Name),
 			}
-		case stored != f.Name && v.def.Declares(f.Name):
+		case stored != f.Name && private.Space.Declares(v.def, f.Name):
 			return &space.Error{
 				Code:   space.CodeWrongKind,
 				Detail: fmt.Sprintf("%s.%s was renamed, and the table of space %q has columns of both names, %s and %s", l.GoType, f.GoName, v.def.Name, stored, f.Name),

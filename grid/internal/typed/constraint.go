@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // checkTag is the key of the struct tag, on a blank field, that has the condition of a check.
@@ -106,7 +107,7 @@ func (l *Layout) readCheck(f reflect.StructField) error {
 	p, err := predicate.Parse(condition)
 	renamed := p
 	if err == nil {
-		renamed, err = p.Rename(l.StoredName)
+		renamed, err = private.Predicate.Rename(p, l.StoredName)
 	}
 	if err != nil {
 		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s: the check %q: %v", l.GoType, condition, err)}

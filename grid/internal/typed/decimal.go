@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // DecimalAddition is the mutation that [AddDecimal] returns. Min and Max set bounds on it.
@@ -71,7 +72,7 @@ func withDigits(parsed any, a gocodec.Argument) any {
 // BindDecimals makes a filter exact for the decimal fields and the columns of a space, whose definition may be nil. It comes
 // before any other binding, which would look at the Go types of those fields, and lose digits.
 func BindDecimals(def *space.Definition, f Filter) Filter {
-	if def == nil || !def.HasDecimals() && !def.HasColumns() {
+	if def == nil || !def.HasDecimals() && !private.Space.HasColumns(def) {
 		return f
 	}
 	switch f := f.(type) {
@@ -89,10 +90,10 @@ func (c Condition) withDecimals(def *space.Definition) Condition {
 	if c.err != nil || c.p == nil || def == nil {
 		return c
 	}
-	c.p, c.err = def.BindColumns(c.p)
+	c.p, c.err = private.Space.BindColumns(def, c.p)
 	if c.err == nil && def.HasDecimals() {
 		decimals := *def
-		if def.HasSQLTypes() || def.HasColumns() { // SQL types are bound after the arguments
+		if private.Space.HasSQLTypes(def) || private.Space.HasColumns(def) { // SQL types are bound after the arguments
 			decimals.Fields = declared.SQLAtLevel(def.Fields, space.LevelDecimal)
 		}
 		c.p, c.err = decimals.BindCondition(c.p)

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Filter selects entries. It is a [Template], a condition from [Where], or both combined with
@@ -84,7 +85,7 @@ func FilterFor(def *space.Definition, f Filter) (template, condition []byte, err
 		return nil, nil, nil
 	}
 	if len(def.Aliases) > 0 {
-		f = renamedFilter(f, def.StoredName)
+		f = renamedFilter(f, private.Space.StoredNames(def))
 	}
 	if f = BindDecimals(def, f); hasArguments(f) {
 		f = bindFilter(f, untypedBinder(def), nil)

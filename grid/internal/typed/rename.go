@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A renamed field keeps its stored name: see space.Alias. So a struct has one layout for each set of stored names, which
@@ -124,7 +125,7 @@ func (l *Layout) StoredOrder(orderBy string) string {
 // Renamed returns a condition with the stored names of its top-level fields.
 func Renamed(c Condition, stored func(name string) string) Condition {
 	if c.err == nil && c.p != nil {
-		c.p, c.err = c.p.Rename(stored)
+		c.p, c.err = private.Predicate.Rename(c.p, stored)
 	}
 	return c
 }

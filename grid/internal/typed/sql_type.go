@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // sqlType reads the tag options uuid, timeofday and enum, whose argument is the labels.
@@ -37,7 +38,7 @@ func sqlTypeOf(form gocodec.Form) string {
 
 // SQLType returns the SQL type of the field to which steps lead, or of the list whose element they name. def may be nil.
 func SQLType(def *space.Definition, steps []string) sqltype.Type {
-	if def == nil || !def.HasSQLTypes() {
+	if def == nil || !private.Space.HasSQLTypes(def) {
 		return ""
 	}
 	path := make([]string, len(steps))
@@ -45,10 +46,10 @@ func SQLType(def *space.Definition, steps []string) sqltype.Type {
 		path[i] = declared.QuotedStep(step)
 	}
 	joined := strings.Join(path, ".")
-	if list, element := strings.CutSuffix(joined, ".0"); element && sqltype.Type(def.SQLType(list)).Kind() == sqltype.List {
-		return sqltype.Type(def.SQLType(list)).Element()
+	if list, element := strings.CutSuffix(joined, ".0"); element && sqltype.Type(private.Space.SQLType(def, list)).Kind() == sqltype.List {
+		return sqltype.Type(private.Space.SQLType(def, list)).Element()
 	}
-	return sqltype.Type(def.SQLType(joined))
+	return sqltype.Type(private.Space.SQLType(def, joined))
 }
 
 // withSQLTypes returns a binder that goes by the space instead of the Go type for fields whose values the space converts.
@@ -67,7 +68,7 @@ func withSQLTypes(def *space.Definition, others constantBinder) constantBinder {
 
 // bindSQLTypes makes a filter, whose arguments are bound, compare the SQL types of a space. def may be nil.
 func bindSQLTypes(def *space.Definition, f Filter) Filter {
-	if f == nil || def == nil || !def.HasSQLTypes() && !def.HasColumns() {
+	if f == nil || def == nil || !private.Space.HasSQLTypes(def) && !private.Space.HasColumns(def) {
 		return f
 	}
 	template, condition, err := f.parts()
@@ -86,12 +87,12 @@ func bindSQLTypes(def *space.Definition, f Filter) Filter {
 // comparedIn returns the fields of the struct, of which those with an SQL type in a space may be compared with anything.
 // The space has checked such a comparison, and may store another form than the struct writes.
 func (l *Layout) comparedIn(def *space.Definition) []space.Field {
-	if !def.HasSQLTypes() {
+	if !private.Space.HasSQLTypes(def) {
 		return l.fields
 	}
 	fields := slices.Clone(l.fields)
 	for i, f := range fields {
-		if def.SQLType(f.Path) != "" {
+		if private.Space.SQLType(def, f.Path) != "" {
 			fields[i].Type = predicate.Any
 		}
 	}

@@ -5,8 +5,15 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
+)
+
+var (
+	privateSpace     = friend.Of[*space.Partition]()
+	privatePredicate = friend.Of[*predicate.Predicate]()
 )
 
 // markedPath is a path of a specification that leads to a field which is marked as a column of a table, or to a part of one.
@@ -26,13 +33,13 @@ func (s *Spec) bindMarks(def *space.Definition) {
 	s.marked, s.casts = nil, nil
 	paths := slices.Clone(s.GroupBy)
 	for _, c := range s.Columns {
-		if c.Func != FuncCount || def.Column(c.Path).IsPart {
+		if c.Func != FuncCount || privateSpace.Column(def, c.Path).IsPart {
 			paths = append(paths, c.Path)
 		}
 	}
 	slices.Sort(paths)
 	for _, path := range slices.Compact(paths) {
-		column := def.Column(path)
+		column := privateSpace.Column(def, path)
 		if column != (sqltype.Column{}) {
 			s.marked = append(s.marked, markedPath{path, column})
 		}

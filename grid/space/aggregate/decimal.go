@@ -40,7 +40,7 @@ func (s *Spec) Bind(def *space.Definition) {
 // BindHaving returns a condition on the rows of a bound specification that is exact for their decimals and SQL
 // types. The error is a *space.Error, for a value that is compared with what is not of its type.
 func (s *Spec) BindHaving(having *predicate.Predicate) (*predicate.Predicate, error) {
-	having, err := having.WithColumns(func(path string) sqltype.Column {
+	having, err := privatePredicate.WithColumns(having, func(path string) sqltype.Column {
 		if steps, err := predicate.SplitPath(path); err == nil && len(steps) == 1 {
 			return s.shownMarked(steps[0])
 		}
@@ -53,7 +53,7 @@ func (s *Spec) BindHaving(having *predicate.Predicate) (*predicate.Predicate, er
 		})
 	}
 	if err == nil && len(s.sqlTypes) > 0 {
-		having, err = having.WithSQLTypes(func(path string) string {
+		having, err = privatePredicate.WithSQLTypes(having, func(path string) string {
 			if steps, err := predicate.SplitPath(path); err == nil && len(steps) == 1 {
 				return string(s.shownSQLType(steps[0]))
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-// A field with a cast, written as in sql_real(f), is read as its sort key: see sqltype.Cast. WithColumns adds the casts.
+// A field with a cast, written as in sql_real(f), is read as its sort key: see sqltype.Cast. withColumns adds the casts.
 // The constants of a comparison keep their stored form, and the members of a list are keys. Arithmetic over a cast has
 // NaN as a value, as it does in SQL.
 
@@ -183,10 +183,8 @@ func (t *term) asDouble() term {
 	return double
 }
 
-// CastBound is Bound for an index that holds the keys of a cast. Its values are such keys.
-//
-// Deprecated: It is internal to the grid.
-func (p *Predicate) CastBound(path string, cast sqltype.Cast) (Bound, bool) {
+// castBound is Bound for an index that holds the keys of a cast. Its values are such keys.
+func (p *Predicate) castBound(path string, cast sqltype.Cast) (Bound, bool) {
 	return p.root.bound(path, indexKeys{cast: cast})
 }
 

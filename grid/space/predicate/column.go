@@ -10,12 +10,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-// WithColumns returns the predicate that tests the columns of a table as SQL does. It comes before WithDecimals and
-// WithSQLTypes, and fails as the latter does. columnOf is asked about paths as Paths gives them. The result is p itself if
+// withColumns returns the predicate that tests the columns of a table as SQL does. It comes before WithDecimals and
+// withSQLTypes, and fails as the latter does. columnOf is asked about paths as Paths gives them. The result is p itself if
 // nothing changes, as when it is called again.
-//
-// Deprecated: It is internal to the grid.
-func (p *Predicate) WithColumns(columnOf func(path string) sqltype.Column) (*Predicate, error) {
+func (p *Predicate) withColumns(columnOf func(path string) sqltype.Column) (*Predicate, error) {
 	b := columnBinder{columnOf: columnOf}
 	root, err := b.cond(p.root)
 	if err == nil && !b.changed {

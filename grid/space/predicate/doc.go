@@ -72,8 +72,8 @@
 //
 // # SQL types
 //
-// [Predicate.WithColumns] adds casts such as sql_real(f), by which the columns of a table compare as in SQL.
-// [Predicate.WithSQLTypes] rewrites the tests of dates, times of day, UUIDs and enums so that
+// The grid adds casts such as sql_real(f), by which the columns of a table compare as in SQL.
+// It rewrites the tests of dates, times of day, UUIDs and enums so that
 // they agree with SQL, and refuses those of types that the grid cannot compare.
 //
 // # Logic

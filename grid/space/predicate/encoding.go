@@ -33,10 +33,8 @@ func HasDecimals(encoding []byte) bool { return len(encoding) > 0 && encoding[0]
 // castVersion replaces all of them if a field of the predicate has a cast.
 const castVersion = 4
 
-// HasCasts reports whether an encoded predicate has been bound to the columns of a table in a way that needs level 24.
-//
-// Deprecated: It is internal to the grid.
-func HasCasts(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == castVersion }
+// hasCasts reports whether an encoded predicate has been bound to the columns of a table in a way that needs level 24.
+func hasCasts(encoding []byte) bool { return len(encoding) > 0 && encoding[0] == castVersion }
 
 // Append appends the encoding of the predicate, at most MaxEncoded bytes.
 // Predicates whose normal forms are the same have the same bytes: so have

@@ -31,6 +31,8 @@ const (
 // for concurrent use; make one with [Parse], [Decode] or the constructors. The
 // zero value is of no use.
 type Predicate struct {
+	friendAccess
+
 	root     cond
 	cost     int
 	encoding []byte // what Append appends

@@ -2,11 +2,9 @@ package predicate
 
 import "slices"
 
-// Rename returns the predicate with other names for its top-level fields. stored returns the name for one of them, which
+// rename returns the predicate with other names for its top-level fields. stored returns the name for one of them, which
 // may be the same. If none changes, the result is p.
-//
-// Deprecated: It is internal to the grid.
-func (p *Predicate) Rename(stored func(name string) string) (*Predicate, error) {
+func (p *Predicate) rename(stored func(name string) string) (*Predicate, error) {
 	r := renamer{stored: stored}
 	root := r.cond(p.root)
 	if !r.changed {

@@ -15,12 +15,10 @@ import (
 
 const textHint = "test its text with like, ilike or prefix, or declare the field as string to compare its text"
 
-// WithSQLTypes returns the predicate that compares fields as their SQL types do. typeOf returns the SQL of a
+// withSQLTypes returns the predicate that compares fields as their SQL types do. typeOf returns the SQL of a
 // space.Field for a path as Paths gives it, or "". The result is p itself if nothing changes. It fails with an
 // [*Error] that names the type if a constant is none of its values, or if the answer could differ from that of SQL.
-//
-// Deprecated: It is internal to the grid.
-func (p *Predicate) WithSQLTypes(typeOf func(path string) string) (*Predicate, error) {
+func (p *Predicate) withSQLTypes(typeOf func(path string) string) (*Predicate, error) {
 	b := sqlBinder{typeOf: func(path string) sqltype.Type { return sqltype.Type(typeOf(path)) }}
 	root, err := b.cond(p.root)
 	if err == nil && !b.changed {

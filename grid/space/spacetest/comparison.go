@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Step is one command of a comparison.
@@ -264,7 +265,7 @@ func (c *Comparison) fold(x *space.Change) error {
 		ok = existed && old.Version == x.Previous
 		delete(c.content, k)
 	case space.Claimed:
-		ok = existed && old.Claimed == x.EditsClaim() && old.Version == x.Previous && (old.Claimed || len(x.Value) == 0)
+		ok = existed && old.Claimed == private.Space.EditsClaim(x) && old.Version == x.Previous && (old.Claimed || len(x.Value) == 0)
 		old.Claimed = true
 		c.content[k] = old
 	case space.Released:

@@ -7,7 +7,11 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
+
+// Cluster has the functions of package cluster that are for this module only. It has no state.
+var Cluster = friend.Of[*cluster.Node]()
 
 // Router returns the router, which addresses partitions and has the cluster's state. On a member it
 // checks no permissions, whichever user the context has.

@@ -113,7 +113,7 @@ func SetCommand(s scale.Settings) (*cluster.SetScale, error) {
 	case s.Groups == scale.PreferOne:
 		c.PreferOneGroup = true
 	case s.Groups == scale.Fewest:
-		c.FewestGroups = true
+		c = engine.Cluster.WithFewestGroups(c)
 	case err != nil || n < 1:
 		return nil, invalidf("groups %q: write a number, fewest, prefer-one or auto", s.Groups)
 	default:

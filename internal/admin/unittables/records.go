@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
@@ -60,7 +61,7 @@ func (t *Table) compare(g *grid.Grid, catalog *tablefit.Table) []string {
 	for i := 0; exists && i < len(s.Fields); i++ {
 		f := &s.Fields[i]
 		for j := range catalog.Columns {
-			if name := catalog.Columns[j].Name; catalog.Column(f.Was) == nil && def.StoredName(name) == def.StoredName(f.Name) {
+			if name := catalog.Columns[j].Name; catalog.Column(f.Was) == nil && private.Space.StoredName(def, name) == private.Space.StoredName(def, f.Name) {
 				f.Was = name
 			}
 		}

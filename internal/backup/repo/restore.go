@@ -131,7 +131,7 @@ type replay struct {
 	store   *store.Store
 	index   []space.SnapshotInfo
 	account *backup.Account
-	claims  []space.ClaimSet // for each partition
+	claims  []backup.ClaimSet // for each partition
 	// absent reports the spaces that were dropped too soon after the cut to be in the snapshot.
 	absent func(space.ID) bool
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // migrationBytes is the room that constraints leave in a definition for the state of a migration, without which the sink would wait.
@@ -63,7 +64,7 @@ func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.De
 			return c.Kind != space.Referenced || spaceNamed(spaces, c.Parent) >= 0
 		})
 		def.Source.Limits = tables[i].Limits
-		if len(def.KeyNames()) == 0 {
+		if len(private.Space.KeyNames(def)) == 0 {
 			def.KeyFields = tables[i].KeyFields
 		}
 	}
@@ -131,7 +132,7 @@ type fitting struct {
 func (f *fitting) add(i int, c *Constraint) string {
 	def, rule := &f.defs[i], *c.Rule
 	switch {
-	case slices.ContainsFunc(def.Source.Columns.List(), func(x columnrule.Column) bool {
+	case slices.ContainsFunc(private.Space.ColumnRules(&def.Source).List(), func(x columnrule.Column) bool {
 		return x.Rules&columnrule.Stale != 0 && slices.Contains(c.Fields, x.Field)
 	}):
 		return "the entries are still getting one of its columns after a migration"
@@ -157,9 +158,9 @@ func (f *fitting) refer(child string, key *space.Constraint) string {
 	switch {
 	case parent.Lease > 0, parent.MaxAttempts > 0:
 		return fmt.Sprintf("the entries of space %s have leases, or a limit on attempts", parent.Name)
-	case len(parent.KeyNames()) == 0:
+	case len(private.Space.KeyNames(parent)) == 0:
 		return fmt.Sprintf("space %s has no key fields", parent.Name)
-	case !slices.Equal(parent.KeyNames(), key.ParentFields) && !slices.ContainsFunc(parent.Constraints, func(c space.Constraint) bool {
+	case !slices.Equal(private.Space.KeyNames(parent), key.ParentFields) && !slices.ContainsFunc(parent.Constraints, func(c space.Constraint) bool {
 		return c.Kind == space.Unique && c.Condition == "" && slices.Equal(c.Fields, key.ParentFields)
 	}):
 		return fmt.Sprintf("space %s does not check that the values which it refers to are unique", parent.Name)
@@ -175,11 +176,12 @@ func (f *fitting) append(i int, c *space.Constraint) string {
 	next := def.Clone()
 	next.Constraints = append(next.Constraints, *c)
 	for j := range next.Constraints {
-		next.Constraints[j].Number = math.MaxUint32
+		private.Space.SetNumber(&next.Constraints[j], math.MaxUint32)
 	}
-	columns, _ := def.Source.Columns.GobEncode() // it does not fail
+	columns := private.Space.ColumnRules(&def.Source).Encoded()
 	filler := columnrule.Column{Field: strings.Repeat("_", max(len(columns), f.tables[i].DefaultsBytes)+migrationBytes), Rules: columnrule.Computed}
-	next.Source = space.Source{Limits: def.Source.Limits, Columns: columnrule.NewTable(0, []columnrule.Column{filler})}
+	next.Source = space.Source{Limits: def.Source.Limits}
+	private.Space.SetColumnRules(&next.Source, columnrule.NewTable(0, []columnrule.Column{filler}))
 	if err := next.Validate(); err != nil {
 		return fmt.Sprintf("it does not fit into the definition (%v)", err)
 	}

@@ -4,14 +4,11 @@ package columnrule
 
 import (
 	"encoding/binary"
-	"errors"
 	"hash/fnv"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
-
-var errMalformed = errors.New("columnrule: the rules of a table's columns are malformed")
 
 // Rules is a set of facts about the column behind a field.
 type Rules uint8
@@ -103,19 +100,6 @@ func (t Table) Checksum() uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(t.encoded)) // a hash does not fail
 	return h.Sum32()
-}
-
-// GobEncode implements gob.GobEncoder.
-func (t Table) GobEncode() ([]byte, error) { return []byte(t.encoded), nil }
-
-// GobDecode implements gob.GobDecoder. It fails if b is malformed.
-func (t *Table) GobDecode(b []byte) error {
-	decoded, ok := Decode(b)
-	if !ok && len(b) > 0 {
-		return errMalformed
-	}
-	*t = decoded
-	return nil
 }
 
 func decodeColumns(b []byte) (list []Column, ok bool) {

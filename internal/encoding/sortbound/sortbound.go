@@ -12,13 +12,23 @@ const (
 	flagsEnd
 )
 
+// SQLOrder says how the order of a field differs from that of its stored values, so that it agrees with SQL.
+type SQLOrder struct {
+	// Enum is the SQL type of a field that is an enum, and orders the values by its labels. It needs space.LevelConstraints.
+	Enum string
+	// NullsLast takes null for the greatest value, and an entry that lacks the field for null. It is set for a field that
+	// is marked as a column, and needs space.LevelColumns.
+	NullsLast bool
+	// Cast, unless it is 0, says how the values of such a field are read. It needs NullsLast.
+	Cast uint8
+}
+
 // Bound is a position in the order of a field. All fields but Last are those of a space.Sort.
 type Bound struct {
+	SQLOrder
+
 	By                  string
 	Descending, Decimal bool
-	Enum                string
-	NullsLast           bool
-	Cast                uint8  // it needs NullsLast
 	Last                []byte // the position of the last entry, as a Sort.After
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // resolveAliases gives the fields that an operation writes their stored names. Otherwise a writer that knows the new name
@@ -17,13 +18,13 @@ func resolveAliases(def *space.Definition, op *space.Op) error {
 	}
 	op.Mutations = slices.Clone(op.Mutations)
 	for i := range op.Mutations {
-		op.Mutations[i].Field = def.StoredName(op.Mutations[i].Field)
+		op.Mutations[i].Field = private.Space.StoredName(def, op.Mutations[i].Field)
 	}
 	if op.Code != space.OpWrite || op.Kind != space.KindFields || !msgp.IsCanonical(op.Value) {
 		return nil
 	}
 	for _, a := range def.Aliases {
-		if _, given := msgp.Field(op.Value, a.Name); !given || def.StoredName(a.Name) != a.Stored {
+		if _, given := msgp.Field(op.Value, a.Name); !given || private.Space.StoredName(def, a.Name) != a.Stored {
 			continue
 		}
 		if _, both := msgp.Field(op.Value, a.Stored); both {
@@ -41,16 +42,16 @@ func resolveAliases(def *space.Definition, op *space.Op) error {
 // StoredField returns the name under which entries have a field that has been renamed from was, unless that is empty. If neither
 // the aliases nor the declared fields tell which name entries have, it returns was and false.
 func StoredField(def *space.Definition, name, was string) (stored string, known bool) {
-	if stored = def.StoredName(name); was == "" || stored != name {
+	if stored = private.Space.StoredName(def, name); was == "" || stored != name {
 		return stored, true
 	}
-	if stored = def.StoredName(was); stored != was {
+	if stored = private.Space.StoredName(def, was); stored != was {
 		return stored, true
 	}
-	if def.Declares(was) {
+	if private.Space.Declares(def, was) {
 		return was, true
 	}
-	if def.Declares(name) || slices.ContainsFunc(def.Aliases, func(a space.Alias) bool { return a.Stored == name }) {
+	if private.Space.Declares(def, name) || slices.ContainsFunc(def.Aliases, func(a space.Alias) bool { return a.Stored == name }) {
 		return name, true
 	}
 	return was, slices.ContainsFunc(def.Aliases, func(a space.Alias) bool { return a.Stored == was })
@@ -60,8 +61,8 @@ func StoredField(def *space.Definition, name, was string) (stored string, known 
 // keeps its name if another one stands for the same field.
 func AliasedColumns(def *space.Definition, columns []string) (fields map[string]string) {
 	for _, a := range def.Aliases {
-		rival := func(column string) bool { return column != a.Name && def.StoredName(column) == a.Stored }
-		if slices.Contains(columns, a.Name) && def.StoredName(a.Name) == a.Stored && !slices.ContainsFunc(columns, rival) {
+		rival := func(column string) bool { return column != a.Name && private.Space.StoredName(def, column) == a.Stored }
+		if slices.Contains(columns, a.Name) && private.Space.StoredName(def, a.Name) == a.Stored && !slices.ContainsFunc(columns, rival) {
 			if fields == nil {
 				fields = map[string]string{}
 			}

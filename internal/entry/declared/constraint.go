@@ -5,6 +5,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // RenamedConstraint returns a constraint with other names for the fields of its own space and for those of its parent.
@@ -13,7 +14,7 @@ func RenamedConstraint(c *space.Constraint, own, parent func(name string) string
 	renamed := *c
 	renamed.Fields, renamed.ParentFields = RenamedNames(c.Fields, own), RenamedNames(c.ParentFields, parent)
 	if before, err := predicate.Parse(c.Condition); err == nil && c.Condition != "" {
-		if after, err := before.Rename(own); err == nil && after != before {
+		if after, err := private.Predicate.Rename(before, own); err == nil && after != before {
 			renamed.Condition = after.String()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Decimal returns the field to which steps lead, if it is a decimal. def may be nil.
@@ -56,7 +57,7 @@ func conformDecimals(def *space.Definition, op *space.Op) error {
 				"a decimal cannot be added to field %s, which is not declared as one", path)
 		}
 	}
-	if !def.HasDecimals() && !def.HasSQLTypes() && !def.HasColumns() {
+	if !def.HasDecimals() && !private.Space.HasSQLTypes(def) && !private.Space.HasColumns(def) {
 		return nil
 	}
 	_, err := def.ConformDecimals(op)

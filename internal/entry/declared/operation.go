@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Conform makes a write, or the mutations of an operation, fit a definition. It replaces
@@ -18,7 +19,7 @@ func Conform(def *space.Definition, op *space.Op) error {
 	if err := resolveAliases(def, op); err != nil {
 		return err
 	}
-	if def.HasSQLTypes() {
+	if private.Space.HasSQLTypes(def) {
 		return conformSQL(def, op)
 	}
 	return conform(def, op)

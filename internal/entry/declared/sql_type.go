@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // MaxDerivedSQLBytes is the room for the SQL types that are derived from a table. The rest of space.MaxExtraBytes
@@ -131,7 +132,7 @@ func FieldFlag(f space.Field) string {
 func conformSQL(def *space.Definition, op *space.Op) error {
 	key := op.Key
 	defer func() { op.Key = key }()
-	op.Key = def.StoredKey(key)
+	op.Key = private.Space.StoredKey(def, key)
 	if _, err := def.ConformDecimals(op); err != nil {
 		return err
 	}

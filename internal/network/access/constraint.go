@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // WriteUnit is the unit whose handler runs a command as a transaction, so that constraints are checked. A call takes the
@@ -24,7 +25,7 @@ func (c *Checker) Call(unit string, request []byte) error {
 	return c.Ops(command.Ops)
 }
 
-// ReservedFor returns the space for which a key of space.ReservationSpace reserves a value, or 0.
+// ReservedFor returns the space for which a key of private.ReservationSpace reserves a value, or 0.
 func ReservedFor(key []byte) space.ID {
 	number, _, _ := bytes.Cut(key, []byte(":"))
 	id, _ := strconv.ParseUint(string(number), 10, 32)
@@ -35,12 +36,12 @@ func ReservedFor(key []byte) space.ID {
 func (c *Checker) reservation(level Right, key []byte) error {
 	def, ok := c.spaces.SpaceByID(ReservedFor(key))
 	if !ok {
-		return c.who.Check(Need{Right: level, Name: space.ReservationSpace, Key: key})
+		return c.who.Check(Need{Right: level, Name: private.ReservationSpace, Key: key})
 	}
 	return c.who.Check(Need{Right: level, Name: def.Name, Some: true})
 }
 
 // usesReservations reports whether a user's transactions may need the definition of the named space for unique constraints.
 func (rules Rules) usesReservations(name string) bool {
-	return name == space.ReservationSpace && slices.ContainsFunc(rules, func(r Rule) bool { return r.Right.IsLevel() && r.Right >= Take })
+	return name == private.ReservationSpace && slices.ContainsFunc(rules, func(r Rule) bool { return r.Right.IsLevel() && r.Right >= Take })
 }

@@ -3,6 +3,7 @@ package access
 import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // OpRule is what an operation takes.
@@ -116,7 +117,7 @@ func (c *Checker) Key(level Right, id space.ID, key []byte) error {
 	if level <= c.whole {
 		return nil
 	}
-	if c.name == space.ReservationSpace {
+	if c.name == private.ReservationSpace {
 		return c.reservation(level, key)
 	}
 	return c.who.Check(Need{Right: level, Name: c.name, Key: key})

@@ -57,18 +57,21 @@ var clientSide = []string{
 // restrictions apply in addition to the order of layers. The first row that matches a package decides.
 var restrictions = []restriction{
 	// The pure core.
-	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype"}, stdOnly: true},
+	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype", "internal/sys/friend"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
 		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
 		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
+		"internal/sys/friend",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},
 	{pkg: "internal/entry/structjson", only: []string{"grid/space", "internal/encoding/structure", "internal/encoding/msgp"}, stdOnly: true},
 	{pkg: "internal/encoding/structure/...", only: []string{"internal/encoding/msgp"}, stdOnly: true},
 	{pkg: "internal/encoding/msgp/...", stdOnly: true},
 	{pkg: "internal/sys/prefetch", stdOnly: true},
-	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec", "internal/encoding/columnrule"}, stdOnly: true},
-	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/..."}, stdOnly: true},
+	{pkg: "internal/sys/friend", stdOnly: true},
+	{pkg: "internal/entry/private", only: []string{"grid/space/...", "internal/sys/friend"}, stdOnly: true},
+	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec", "internal/encoding/columnrule", "internal/entry/private"}, stdOnly: true},
+	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/...", "internal/entry/private"}, stdOnly: true},
 	{pkg: "grid/internal/pending", only: []string{"grid/space"}, stdOnly: true},
 
 	// The light client.

@@ -28,7 +28,7 @@ func (w *Watcher) Declare(ctx context.Context) (pending bool) {
 			return false
 		}
 	}
-	return slices.ContainsFunc(engine.Router(w.Grid).State().Readers, func(r cluster.Reader) bool { return r.Declared() })
+	return slices.ContainsFunc(engine.Router(w.Grid).State().Readers, func(r cluster.Reader) bool { return engine.Cluster.IsDeclared(&r) })
 }
 
 // declareReaders gives a placeholder to each reader of the file that the grid lacks.
@@ -41,7 +41,7 @@ func declareReaders(ctx context.Context, g *grid.Grid, f *File) error {
 		return err
 	}
 	for _, s := range f.readers {
-		if slices.ContainsFunc(router.State().Readers, func(r cluster.Reader) bool { return r.Name == s.Key && !r.Declared() }) {
+		if slices.ContainsFunc(router.State().Readers, func(r cluster.Reader) bool { return r.Name == s.Key && !engine.Cluster.IsDeclared(&r) }) {
 			continue
 		}
 		names, err := s.emptySpaces(ctx, router)

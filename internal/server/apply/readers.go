@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/yamlfile"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -60,7 +61,7 @@ func (p *planner) reader(ctx context.Context, s *readerSpec) error {
 	known := p.trial.State().Readers
 	i := slices.IndexFunc(known, func(r cluster.Reader) bool { return r.Name == s.Key })
 	switch {
-	case i < 0 || known[i].Declared():
+	case i < 0 || engine.Cluster.IsDeclared(&known[i]):
 		p.steps = append(p.steps, step{Change{Action: Create, Kind: "reader", Name: s.Key}, func(ctx context.Context) error {
 			return p.Grid.AddReader(ctx, s.Key, s.kind, s.config)
 		}})
@@ -118,7 +119,7 @@ func (p *planner) alterReader(ctx context.Context, s *readerSpec) error {
 func (p *planner) pruneReaders(ctx context.Context, f *File) error {
 	for _, r := range p.trial.State().Readers {
 		listed := slices.ContainsFunc(f.readers, func(s *readerSpec) bool { return s.Key == r.Name })
-		if _, known := sinkkinds.Readers()[r.Kind]; !f.sections["readers"] || listed || !known && !r.Declared() || !p.drops("reader "+r.Name) {
+		if _, known := sinkkinds.Readers()[r.Kind]; !f.sections["readers"] || listed || !known && !engine.Cluster.IsDeclared(&r) || !p.drops("reader "+r.Name) {
 			continue
 		}
 		err := p.need(access.Operate, "")

@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/entry/evolution"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -111,7 +112,7 @@ func (p *Program) printFields(out io.Writer) error {
 	p.Begun = true
 	report := evolution.Report{Spaces: map[string]evolution.Space{}}
 	for _, u := range p.Units {
-		u.ReportFields(&report)
+		friend.Of[*processingunit.Unit]().ReportFields(u, &report)
 	}
 	return json.NewEncoder(out).Encode(report)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump/filter"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 	"github.com/spacegrid/spacegrid/writer/postgres"
 )
 
@@ -64,7 +65,7 @@ func SetsForeignRows(kind, config string) bool {
 		return false
 	}
 	s, err := parsePostgres(config)
-	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.ForeignRows != "" })
+	return err == nil && slices.ContainsFunc(s.Mappings, func(m mappingSettings) bool { return m.ForeignRows != "" })
 }
 
 // UsesExistingTables reports whether settings use existing or delete_on, which members below
@@ -74,7 +75,7 @@ func UsesExistingTables(kind, config string) bool {
 		return false
 	}
 	s, err := parsePostgres(config)
-	return err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing || m.DeleteOn != nil })
+	return err == nil && slices.ContainsFunc(s.Mappings, func(m mappingSettings) bool { return m.Existing || m.DeleteOn != nil })
 }
 
 // TellsClearFromDelete reports whether a sink may keep the row of a cleared entry of a space, and delete that of a deleted one.
@@ -84,7 +85,7 @@ func TellsClearFromDelete(kind, config, spaceName string) bool {
 		return false
 	}
 	s, err := parsePostgres(config)
-	return err != nil || slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool {
+	return err != nil || slices.ContainsFunc(s.Mappings, func(m mappingSettings) bool {
 		return m.Space == spaceName && (m.Existing && m.DeleteOn == nil || slices.Contains(m.DeleteOn, "delete") && !slices.Contains(m.DeleteOn, "clear"))
 	})
 }
@@ -126,13 +127,22 @@ func decodeSettings(text string, into any) error {
 //	  steps:
 //	    - drop: [internal.notes]
 type postgresSettings struct {
-	DSN       string             `yaml:"dsn"`
-	Schema    string             `yaml:"schema"`
-	Mappings  []postgres.Mapping `yaml:"mappings"`
-	Ordered   *bool              `yaml:"ordered"`
-	Journal   bool               `yaml:"journal"`
-	CheckOnly bool               `yaml:"check_only"`
-	Filter    *filter.Config     `yaml:"filter"`
+	DSN       string            `yaml:"dsn"`
+	Schema    string            `yaml:"schema"`
+	Mappings  []mappingSettings `yaml:"mappings"`
+	Ordered   *bool             `yaml:"ordered"`
+	Journal   bool              `yaml:"journal"`
+	CheckOnly bool              `yaml:"check_only"`
+	Filter    *filter.Config    `yaml:"filter"`
+}
+
+// mappingSettings is a mapping with the settings that a reader gives its own sink.
+type mappingSettings struct {
+	postgres.Mapping `yaml:",inline"`
+
+	Follow     bool     `yaml:"follow"`
+	Shared     bool     `yaml:"shared"`
+	SQLColumns []string `yaml:"sql_columns"`
 }
 
 // parsePostgres reads settings.
@@ -153,7 +163,7 @@ func Ordered(kind, config string) bool { return kind == Postgres && orderedPostg
 // Shared reports whether a sink writes a table that SQL writes too.
 func Shared(kind, config string) bool {
 	s, err := parsePostgres(config)
-	return kind == Postgres && err == nil && slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Shared })
+	return kind == Postgres && err == nil && slices.ContainsFunc(s.Mappings, func(m mappingSettings) bool { return m.Shared })
 }
 
 // orderedPostgres reports whether settings ask for whole transactions in commit order.
@@ -165,7 +175,7 @@ func orderedPostgres(config string) bool {
 	case s.Ordered != nil:
 		return *s.Ordered
 	}
-	return slices.ContainsFunc(s.Mappings, func(m postgres.Mapping) bool { return m.Existing })
+	return slices.ContainsFunc(s.Mappings, func(m mappingSettings) bool { return m.Existing })
 }
 
 // setsOrdered reports whether settings use ordered, which members below space.LevelOrdered refuse to read.
@@ -176,7 +186,11 @@ func setsOrdered(kind, config string) bool {
 
 // writer returns the configuration of the writer, without its identity and connection string.
 func (s *postgresSettings) writer() postgres.Config {
-	return postgres.Config{Schema: s.Schema, Mappings: s.Mappings, Journal: s.Journal, CheckOnly: s.CheckOnly}
+	c := postgres.Config{Schema: s.Schema, Journal: s.Journal, CheckOnly: s.CheckOnly}
+	for _, m := range s.Mappings {
+		c.Mappings = append(c.Mappings, friend.Of[*postgres.Writer]().OfReader(m.Mapping, m.Follow, m.Shared, m.SQLColumns))
+	}
+	return c
 }
 
 // unlistedMappings returns the mapped spaces that a sink of the listed ones never gets. Without a list it gets all.

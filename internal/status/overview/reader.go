@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -49,10 +50,6 @@ type Reader struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Differences say where entries of a table that the grid owns are known to differ from their rows, and why.
 	Differences []string `json:"differences,omitempty"`
-	// RoundsAsked counts the requests to bring back what the database has computed, and RoundsDone is the last
-	// that has been carried out. A wait for the reader makes one.
-	RoundsAsked uint64 `json:"rounds_asked,omitempty"`
-	RoundsDone  uint64 `json:"rounds_done,omitempty"`
 	// Position is how far the database's log has been applied, and Head where that log ends, in bytes.
 	// Head is 0 while the database does not answer.
 	Position uint64 `json:"position"`
@@ -73,6 +70,48 @@ type Reader struct {
 	LookupTrouble string `json:"lookup_trouble,omitempty"`
 	// IDTrouble names a table whose reserve of ids is less than half full, and says why it cannot be filled.
 	IDTrouble string `json:"id_trouble,omitempty"`
+
+	rounds Rounds // no exported field, because package grid publishes this type
+}
+
+// Rounds counts the requests to a reader to bring back what the database has computed. A wait for the reader makes one.
+type Rounds struct {
+	Asked uint64 `json:"rounds_asked,omitempty"`
+	Done  uint64 `json:"rounds_done,omitempty"` // the last that has been carried out
+}
+
+// RoundsOf returns those of a status, which the caller may modify.
+func RoundsOf(r *Reader) *Rounds { return &r.rounds }
+
+// ReaderReports are statuses as a member sends them to a process that waits for a reader. Their JSON has the rounds too.
+type ReaderReports []Reader
+
+type readerReport struct {
+	Reader
+	Rounds
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (all ReaderReports) MarshalJSON() ([]byte, error) {
+	reports := make([]readerReport, len(all))
+	for i := range all {
+		reports[i] = readerReport{all[i], all[i].rounds}
+	}
+	return json.Marshal(reports)
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (all *ReaderReports) UnmarshalJSON(text []byte) error {
+	var reports []readerReport
+	if err := json.Unmarshal(text, &reports); err != nil {
+		return err
+	}
+	*all = make(ReaderReports, len(reports))
+	for i := range reports {
+		(*all)[i] = reports[i].Reader
+		(*all)[i].rounds = reports[i].Rounds
+	}
+	return nil
 }
 
 // ReaderTable is the status of one table of a reader.

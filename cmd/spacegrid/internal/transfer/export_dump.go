@@ -22,6 +22,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/redisdata"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // exportAsDump writes the Redis databases to a file that Redis loads. A space can have the name of such a file. Unless
@@ -127,7 +128,7 @@ func (a *app) writeDump(ctx context.Context, g *grid.Grid, out io.Writer) error 
 
 // libraries writes the libraries of functions, unless the user may not read them.
 func (x *dumpExporter) libraries(ctx context.Context) error {
-	sources, err := resp.Libraries(ctx, x.g)
+	sources, err := friend.Of[*resp.Server]().Libraries(ctx, x.g)
 	if errors.Is(err, grid.ErrDenied) { // mayReadDatabases has warned
 		return nil
 	}

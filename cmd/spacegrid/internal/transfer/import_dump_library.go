@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/resp"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/encoding/rdb"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
 // maxHeldLibraryBytes bounds the sources that wait in memory for the end of an import. It is more than a grid takes.
@@ -24,7 +25,7 @@ func (im *dumpImporter) checkLibrary(p *cli.Progress, r *rdb.Record) {
 	case im.libraryBytes+len(r.Name) > maxHeldLibraryBytes:
 		err = rdb.Unsupportedf("the libraries before it are more than a grid takes")
 	default:
-		err = resp.CheckLibrary(r.Name)
+		err = friend.Of[*resp.Server]().CheckLibrary(r.Name)
 	}
 	if err != nil {
 		p.Notef("%s", im.leaveOutLibrary(r.Name, err))
@@ -38,7 +39,7 @@ func (im *dumpImporter) checkLibrary(p *cli.Progress, r *rdb.Record) {
 func (im *dumpImporter) loadLibraries(ctx context.Context) error {
 	for _, source := range im.libraries {
 		ctx, cancel := context.WithTimeout(ctx, im.a.Flags.Timeout)
-		err := resp.LoadLibrary(ctx, im.g, source)
+		err := friend.Of[*resp.Server]().LoadLibrary(ctx, im.g, source)
 		switch cancel(); {
 		case err == nil:
 			im.counts.Libraries++

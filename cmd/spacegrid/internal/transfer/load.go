@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const (
@@ -153,7 +154,7 @@ func (l *loader) survey(ctx context.Context, names []string) (err error) {
 		}
 	}
 	delete(there, originsSpace)
-	delete(there, space.ReservationSpace)
+	delete(there, private.ReservationSpace)
 	all := slices.Sorted(maps.Keys(there))
 	for _, name := range names {
 		if there[name] == nil {

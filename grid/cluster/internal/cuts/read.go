@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -150,7 +151,7 @@ func (r *snapshotRead) claims() error {
 	if err != nil {
 		return err
 	}
-	claims, next := c.EncodeClaims(r.Space, space.Seq(r.From.Order), snapshot.ClaimPageBytes)
+	claims, next := private.Space.EncodeSnapshotClaims(c.Snapshot, r.Space, space.Seq(r.From.Order), snapshot.ClaimPageBytes)
 	r.reply.Partial, r.reply.Next.Order = claims, uint64(next)
 	return nil
 }

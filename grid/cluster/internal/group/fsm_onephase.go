@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -77,7 +78,7 @@ func (h *FSM) applyOnePhase(c *space.Command, b []byte) []byte {
 		}
 	}
 	for i := range min(len(to), usualParts) {
-		to[i].Scratch = &h.onePhase.parts[i]
+		private.Space.UseScratch(&to[i], &h.onePhase.parts[i])
 	}
 	reply, committed := space.ApplyOnePhase(c, to)
 	for i := range to {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Every command ends the leases and claims that are due in its partition, whichever space it is for. So it needs a commit
@@ -19,7 +20,7 @@ type orderedDeadline struct {
 
 // publishDeadline is called on the apply goroutine.
 func (c *Hosted) publishDeadline(spaces *OrderedSpaces) {
-	next := orderedDeadline{spaces.Version, c.NextDeadlineIn(spaces.Has)}
+	next := orderedDeadline{spaces.Version, private.Space.NextDeadlineIn(c.Partition, spaces.Has)}
 	if before := c.orderedDeadline.Load(); before == nil || *before != next {
 		c.orderedDeadline.Store(new(next))
 	}

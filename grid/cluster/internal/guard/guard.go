@@ -125,7 +125,7 @@ func (c caller) mayControl(ctx context.Context, cmd control.Command) error {
 			return err
 		}
 	case *control.AlterSpace:
-		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter), c.ownsParents(cmd.AddConstraints))
+		return cmp.Or(c.whole(ctx, right, cmd.Space), deadLetters(cmd.DeadLetter), c.ownsParents(control.SchemaOf(cmd).AddConstraints))
 	case *control.DropSpace:
 		err := c.whole(ctx, right, cmd.Space)
 		if errors.Is(err, space.ErrNoSpace) && c.g.dropped(cmd.Space) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
@@ -33,7 +34,7 @@ func TestAChildHasItsParent(t *testing.T) {
 			"waiting take":   errOf(s.customers.Take(ctx, 7, grid.Wait(time.Second))),
 			"default lease":  errOf(s.AlterSpace(ctx, "customers", grid.Alteration{Lease: new(time.Second)})),
 			"drop":           s.DropSpace(ctx, "customers"),
-			"drop reserved":  s.DropSpace(ctx, space.ReservationSpace),
+			"drop reserved":  s.DropSpace(ctx, private.ReservationSpace),
 		} {
 			if err == nil {
 				t.Errorf("%s has succeeded", what)

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/proof/groupstest"
 )
 
@@ -55,7 +56,7 @@ func TestAConstraintOverStoredEntries(t *testing.T) {
 		for i := 0; i < size; i += 97 {
 			refused(t, "a handle that has not heard of it", errOf(stale.customers.Write(ctx, customer{ID: -1, Email: fmt.Sprint(i)})), grid.ErrDuplicate, uniqueEmail.Name)
 		}
-		if n := must(s.Count(ctx, space.ReservationSpace, nil)); n != size {
+		if n := must(s.Count(ctx, private.ReservationSpace, nil)); n != size {
 			t.Errorf("%d reservations for %d entries", n, size)
 		}
 	}, func(c *grid.Config) { c.Partitions = 4 })
@@ -70,7 +71,7 @@ func TestStaleReservationsAreRemoved(t *testing.T) {
 			s.fill(t, size, prefix)
 		}
 		time.Sleep(15 * time.Second)
-		if n := must(s.Count(t.Context(), space.ReservationSpace, nil)); n != size {
+		if n := must(s.Count(t.Context(), private.ReservationSpace, nil)); n != size {
 			t.Errorf("%d reservations for %d entries", n, size)
 		}
 		refused(t, "a value in use", errOf(s.customers.Write(t.Context(), customer{ID: -1, Email: "d7"})), grid.ErrDuplicate, uniqueEmail.Name)
@@ -82,8 +83,8 @@ func TestAColdStartVerifiesAgain(t *testing.T) {
 	config := grid.Config{Dir: t.TempDir(), Partitions: 4}
 	s := openShop(t, must(grid.Open(t.Context(), config)), space.NoAction)
 	s.fill(t, 10, "")
-	for e, err := range s.Query(t.Context(), space.ReservationSpace, nil, grid.QueryOptions{}) {
-		must(0, s.Transact(t.Context(), func(tx *grid.Tx) error { return errOf(tx.Delete(space.ReservationSpace, must(e, err).Key)) }))
+	for e, err := range s.Query(t.Context(), private.ReservationSpace, nil, grid.QueryOptions{}) {
+		must(0, s.Transact(t.Context(), func(tx *grid.Tx) error { return errOf(tx.Delete(private.ReservationSpace, must(e, err).Key)) }))
 	}
 	must(0, s.Close())
 	must(0, removeLog(config.Dir))

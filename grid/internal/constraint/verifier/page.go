@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // verifyPage checks some entries against one constraint. Batched reads and inserts settle nearly all of them, and each of the
@@ -34,9 +35,9 @@ func (v *Verifier) verifyPage(ctx context.Context, def *space.Definition, rule *
 func checkEntries(def *space.Definition, rule *space.Constraint, page []space.Entry) error {
 	only := *def
 	only.Constraints = []space.Constraint{*rule}
-	checks := only.EntryChecks()
+	checks := private.Space.EntryChecks(&only)
 	for i := range page {
-		if err := checks.Violation(def.Name, page[i].Key, page[i].Value); err != nil {
+		if err := checks(def.Name, page[i].Key, page[i].Value); err != nil {
 			return err
 		}
 	}
@@ -46,7 +47,7 @@ func checkEntries(def *space.Definition, rule *space.Constraint, page []space.En
 // reserve inserts the reservations that are absent, and returns the keys of the entries whose reservation names another.
 // An entry may have lost its value since it was read; its reservation is then merely stale.
 func (v *Verifier) reserve(ctx context.Context, def *space.Definition, u *space.Constraint, page []space.Entry) (unsettled [][]byte, err error) {
-	reservations, ok := v.Router.State().Space(space.ReservationSpace)
+	reservations, ok := v.Router.State().Space(private.ReservationSpace)
 	if !ok {
 		return nil, space.ErrNoSpace
 	}
@@ -107,7 +108,7 @@ func (v *Verifier) findParents(ctx context.Context, def *space.Definition, rule 
 		case !refers:
 		case !exists:
 			broken := &space.ConstraintError{Space: def.Name, Name: rule.Name, Kind: rule.Kind}
-			return nil, broken.Because("entry %.128q refers to space %q, which does not exist", page[i].Key, rule.Parent)
+			return nil, private.Space.Because(broken, "entry %.128q refers to space %q, which does not exist", page[i].Key, rule.Parent)
 		case key == nil:
 			unsettled = append(unsettled, page[i].Key)
 		default:

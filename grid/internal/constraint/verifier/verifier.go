@@ -23,6 +23,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -53,10 +54,10 @@ func (v *Verifier) Connectors() (list []connector.Connector) {
 	}
 	for i := range state.Spaces {
 		switch def := &state.Spaces[i]; {
-		case def.Name == space.ReservationSpace:
+		case def.Name == private.ReservationSpace:
 			list = append(list, task("reservations", fmt.Sprint(def.ID), func(ctx context.Context) { v.sweep(ctx, def.ID) }))
 		case follows(def) || slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return !c.Verified }):
-			list = append(list, task(fmt.Sprint(def.ID), fmt.Sprint(def.ConstraintNumber(), len(def.Constraints)), func(ctx context.Context) { v.keep(ctx, def) }))
+			list = append(list, task(fmt.Sprint(def.ID), fmt.Sprint(private.Space.ConstraintNumber(def), len(def.Constraints)), func(ctx context.Context) { v.keep(ctx, def) }))
 		}
 	}
 	return list
@@ -115,7 +116,7 @@ func (v *Verifier) verify(ctx context.Context, def *space.Definition, rule *spac
 	if err == nil {
 		err = v.scan(ctx, def.ID, func(page []space.Entry) error { return v.verifyPage(ctx, def, rule, page) })
 	}
-	outcome := &control.VerifyConstraint{Space: def.ID, Number: rule.Number}
+	outcome := &control.VerifyConstraint{Space: def.ID, Number: private.Space.NumberOf(rule)}
 	if broken, ok := errors.AsType[*space.ConstraintError](err); ok && def.Source.Number == 0 {
 		refusal, _ := errors.AsType[*space.Error](err)
 		outcome.Violation = strings.TrimPrefix(refusal.Detail, broken.Error()+": ")
@@ -130,7 +131,7 @@ func (v *Verifier) verify(ctx context.Context, def *space.Definition, rule *spac
 func (v *Verifier) awaitDefinition(ctx context.Context, def *space.Definition) error {
 	calls := make([]*router.Call, len(v.Router.State().Table))
 	for p := range calls {
-		calls[p] = &router.Call{Partition: space.PartitionID(p), Ops: []space.Op{def.ProbeConstraints()}}
+		calls[p] = &router.Call{Partition: space.PartitionID(p), Ops: []space.Op{private.Space.ProbeConstraints(def)}}
 	}
 	return v.do(ctx, calls)
 }

@@ -1,0 +1,20 @@
+package cluster
+
+import (
+	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
+)
+
+// privateAPI is what the rest of this module may use of this package, and applications may not: see package friend.
+type privateAPI struct{}
+
+type friendAccess = friend.Access[privateAPI]
+
+// IsDeclared is [control.IsDeclared], for packages outside grid.
+func (privateAPI) IsDeclared(r *Reader) bool { return control.IsDeclared(r) }
+
+// SchemaOf is [control.SchemaOf], for packages outside grid.
+func (privateAPI) SchemaOf(c *AlterSpace) *control.SchemaChange { return control.SchemaOf(c) }
+
+// WithFewestGroups is [control.WithFewestGroups], for packages outside grid.
+func (privateAPI) WithFewestGroups(c *SetScale) *SetScale { return control.WithFewestGroups(c) }

@@ -1,0 +1,21 @@
+package postgres
+
+import "github.com/spacegrid/spacegrid/internal/sys/friend"
+
+type (
+	friendAccess  = friend.Access[privateAPI]
+	friendMethods = friend.Methods
+)
+
+// optionalMethods has the methods of a writer that the pump and the grid look for in a sink, with [friend.As].
+// Applications do not call them.
+type optionalMethods struct{ w *Writer }
+
+// privateAPI is what the rest of this module may use of this package, and applications may not: see package friend.
+type privateAPI struct{}
+
+// OfReader returns a mapping with the settings that only the sink of a reader has: see the private fields of [Mapping].
+func (privateAPI) OfReader(m Mapping, follow, shared bool, sqlColumns []string) Mapping {
+	m.follow, m.shared, m.sqlColumns = follow, shared, sqlColumns
+	return m
+}
