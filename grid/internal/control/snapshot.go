@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A snapshot is
@@ -60,19 +61,32 @@ func (s *State) Snapshot(w io.Writer) error {
 // [*CorruptError] unless r itself failed, the state is as before. It reads no
 // further than the snapshot's end.
 func (c *Control) Restore(r io.Reader) error {
-	format, body, err := readSnapshot(r)
+	s, err := ReadState(r)
 	if err != nil {
 		return err
 	}
-	s, err := decodeState(format, body)
-	if err != nil {
+	if err := s.checkConditions(); err != nil {
 		return &CorruptError{What: "snapshot of the control state", Err: err}
-	}
-	if s.Level > space.NewestLevel {
-		return tooNew(s.Level)
 	}
 	c.state.Store(s)
 	return nil
+}
+
+// ReadState returns the state in a snapshot that a member has sent, and fails as [Control.Restore] does. It does not parse the
+// conditions of constraints: the member has, and most clients never use them.
+func ReadState(r io.Reader) (*State, error) {
+	format, body, err := readSnapshot(r)
+	if err != nil {
+		return nil, err
+	}
+	s, err := decodeState(format, body)
+	if err != nil {
+		return nil, &CorruptError{What: "snapshot of the control state", Err: err}
+	}
+	if s.Level > space.NewestLevel {
+		return nil, tooNew(s.Level)
+	}
+	return s, nil
 }
 
 func readSnapshot(r io.Reader) (format byte, body []byte, err error) {
@@ -278,7 +292,7 @@ func decodeState(format byte, b []byte) (*State, error) {
 	if err := d.Done(); err != nil {
 		return nil, err
 	}
-	if err := s.check(); err != nil {
+	if err := s.checkStructure(); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -318,8 +332,18 @@ func table(d *codec.Decoder) []GroupID {
 	return out
 }
 
-// check says which invariant of State does not hold, or nil.
-func (s *State) check() error {
+// checkConditions returns the error for a condition of a constraint that is not valid, or nil.
+func (s *State) checkConditions() error {
+	for i := range s.Spaces {
+		if err := private.Space.ValidateConditions(&s.Spaces[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkStructure says which other invariant of State does not hold, or nil.
+func (s *State) checkStructure() error {
 	if !s.Formed() {
 		if s.Version != 0 || len(s.Members)+len(s.Spaces)+len(s.Groups)+len(s.Table) > 0 {
 			return errors.New("a cluster without identity has a state")
@@ -338,7 +362,7 @@ func (s *State) check() error {
 		}
 	}
 	for i := range s.Spaces {
-		if err := s.Spaces[i].Validate(); err != nil {
+		if err := private.Space.ValidateSettings(&s.Spaces[i]); err != nil {
 			return err
 		}
 		if id := s.Spaces[i].ID; id == 0 || id > s.LastSpace || i > 0 && s.Spaces[i-1].ID >= id {

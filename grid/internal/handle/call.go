@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -70,8 +71,9 @@ func (h *Handle) OpenAnswers(ctx context.Context) error {
 	if _, ok := h.Router.State().Space(access.AnswerSpace); ok {
 		return nil
 	}
-	_, err := h.CreateSpace(ctx, space.Definition{Name: access.AnswerSpace, Shape: space.ShapeFields})
-	return err
+	// The checks of CreateSpace would link the parser of conditions into programs that only call methods.
+	_, err := h.Router.Control(ctx, &control.CreateSpace{Definition: space.Definition{Name: access.AnswerSpace, Shape: space.ShapeFields}})
+	return AsRefusal(err)
 }
 
 // NeedLevel rejects a feature that some members may not support yet.

@@ -42,11 +42,11 @@ func (r *Remote) state(ctx context.Context, kind uint8) (*control.State, error) 
 	if err != nil {
 		return nil, err
 	}
-	c := control.NewControl()
-	if err := c.Restore(bytes.NewReader(b)); err != nil {
+	s, err := control.ReadState(bytes.NewReader(b))
+	if err != nil {
 		return nil, Damaged(err)
 	}
-	return c.State(), nil
+	return s, nil
 }
 
 // Hello implements Service.

@@ -18,9 +18,9 @@ func StateAfter(ctx context.Context, r *Remote, tableVersion uint64) (*control.S
 	if err != nil || len(b) == 0 {
 		return nil, err
 	}
-	c := control.NewControl()
-	if err := c.Restore(bytes.NewReader(b)); err != nil {
+	s, err := control.ReadState(bytes.NewReader(b))
+	if err != nil {
 		return nil, Damaged(err)
 	}
-	return c.State(), nil
+	return s, nil
 }

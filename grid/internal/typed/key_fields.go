@@ -1,7 +1,6 @@
 package typed
 
 import (
-	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -41,11 +40,14 @@ func (k Keys) spell() ([]byte, error) {
 	parts := make([][]byte, len(k))
 	for i, v := range k {
 		var err error
-		switch v.(type) {
-		case bool, time.Time:
-			var encoded []byte
-			encoded, err = valueOf(v)
-			parts[i], _ = compositekey.Part(encoded)
+		switch v := v.(type) {
+		case bool:
+			parts[i], _ = compositekey.Part(msgp.AppendBool(nil, v))
+		case time.Time:
+			encoded := msgp.AppendTime(nil, v)
+			if parts[i], _ = compositekey.Part(encoded); !msgp.IsCanonical(encoded) {
+				err = &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key has a time in the year %d", v.UTC().Year()), Hint: "the years are 0 to 9999"}
+			}
 		default:
 			parts[i], err = Key(v)
 		}
@@ -104,12 +106,20 @@ func (l *Layout) isKeyField(name string) bool {
 // spell returns the key of an encoded value, for a composite layout.
 func (l *Layout) spell(def *space.Definition, fields []byte) ([]byte, error) {
 	key, err := declared.SpellKey(def, l.keyParts, fields)
-	if v, ok := msgp.Field(fields, l.routingName); ok && err == nil && l.routing >= 0 {
-		var tag []byte
-		tag, err = KeyOf(v)
-		key = RouteKey(tag, key)
+	if err != nil {
+		return nil, err
 	}
-	return key, err
+	return l.routed(key, fields)
+}
+
+// routed puts the value of the routing field before a key, if the layout has one.
+func (l *Layout) routed(key, fields []byte) ([]byte, error) {
+	v, ok := msgp.Field(fields, l.routingName)
+	if !ok || l.routing < 0 {
+		return key, nil
+	}
+	tag, err := KeyOf(v)
+	return RouteKey(tag, key), err
 }
 
 // KeyArgument resolves the key of a call for the space def: a T, a pointer to one, or [Keys]. It returns what [Key]
@@ -231,20 +241,6 @@ func (l *Layout) defaultsOf(key []byte) (keyDefaults, error) {
 		defaults[i] = space.Mutation{Code: space.MutDefault, Field: name, Arg: v}
 	}
 	return defaults, err
-}
-
-// structKey returns the key of a struct with key fields, without knowing its space. ok is false for another value.
-func structKey(v reflect.Value) (key []byte, ok bool, err error) {
-	if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
-		return nil, false, nil
-	}
-	l, unfit := layoutOf(v.Type())
-	if unfit != nil || len(l.keys) < 2 {
-		return nil, false, nil //nolint:nilerr // the caller says what a key can be
-	}
-	value, err := gocodec.Marshal(v.Interface())
-	key, unspelled := l.spell(&space.Definition{Name: l.GoType.String()}, value)
-	return key, true, cmp.Or(err, unspelled)
 }
 
 func errKeyChanges(field string) error {

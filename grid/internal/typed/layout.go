@@ -228,7 +228,7 @@ func (x *layoutField) option(o string) error {
 	case "was":
 		return x.was(argument)
 	case "routing":
-		return x.assignRole(&x.l.routing, &x.l.routingName, "routing", keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice && !byteArray(x.f.Type), "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
+		return x.routing()
 	case "group":
 		none := -1
 		if x.l.groupName != "" {
@@ -275,6 +275,12 @@ var formNeeds = map[gocodec.Form]string{
 	gocodec.JSON:     "a struct with MarshalJSON and UnmarshalJSON",
 	gocodec.Date:     "a time.Time",
 	gocodec.Nullable: "a type like sql.NullString",
+}
+
+// routing reads the tag option routing.
+func (x *layoutField) routing() error {
+	fits := keyable(x.f.Type) && x.f.Type.Kind() != reflect.Slice && !byteArray(x.f.Type)
+	return x.assignRole(&x.l.routing, &x.l.routingName, "routing", fits, "a routing field is a string or an integer, or has MarshalText and UnmarshalText")
 }
 
 // assignRole gives a field a role that only one field of the struct may have.

@@ -18,6 +18,15 @@ import (
 // SpellKey returns the key that the named top-level fields of a value spell, without a {tag}. It fails with
 // CodeInvalid if one of them is absent or cannot be a part of a key.
 func SpellKey(def *space.Definition, names []string, fields []byte) ([]byte, error) {
+	return joinParts(def, names, fields, keyPart)
+}
+
+// SpellUntypedKey is SpellKey for values that are not converted to declared types. owner names the value in errors.
+func SpellUntypedKey(owner string, names []string, fields []byte) ([]byte, error) {
+	return joinParts(&space.Definition{Name: owner}, names, fields, untypedPart)
+}
+
+func joinParts(def *space.Definition, names []string, fields []byte, part func(*space.Definition, string, []byte) ([]byte, error)) ([]byte, error) {
 	parts := make([][]byte, len(names))
 	for i, name := range names {
 		v, ok := msgp.Field(fields, name)
@@ -25,7 +34,7 @@ func SpellKey(def *space.Definition, names []string, fields []byte) ([]byte, err
 			return nil, refuse(def, "give all of "+strings.Join(names, ", "), "the entry has no field %q, which is a part of its key", name)
 		}
 		var err error
-		if parts[i], err = keyPart(def, name, v); err != nil {
+		if parts[i], err = part(def, name, v); err != nil {
 			return nil, err
 		}
 	}
@@ -44,6 +53,10 @@ func keyPart(def *space.Definition, name string, v []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return untypedPart(def, name, v)
+}
+
+func untypedPart(def *space.Definition, name string, v []byte) ([]byte, error) {
 	if kind := msgp.KindOf(v); kind != msgp.Array && kind != msgp.Map { // not worth decoding
 		if part, ok := compositekey.Part(v); ok {
 			return part, nil
