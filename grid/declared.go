@@ -1,6 +1,7 @@
 package grid
 
 import (
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
@@ -20,6 +21,9 @@ func (g *Grid) current(id space.ID) (*space.Definition, bool) {
 
 // validateOp validates an operation against the current definition of its space.
 func (g *Grid) validateOp(op *space.Op) error {
+	if g.remote != nil {
+		return g.remote.Conform(op)
+	}
 	def, ok := g.current(op.Space)
 	if !ok {
 		return nil // the partition reports the missing space
@@ -32,7 +36,7 @@ func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
 	if err := s.checkOpen(); err != nil {
 		return Entry{}, err
 	}
-	return s.codec.Entry(&s.def, s.current(), v, stored)
+	return handle.Validated(s.g.remote, func() (Entry, error) { return s.codec.Entry(&s.def, s.current(), v, stored) })
 }
 
 // current returns the current definition of the space, or nil if it was dropped or is not open.

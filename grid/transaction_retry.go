@@ -31,6 +31,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 		defer cancel()
 	}
 	var before error // why the previous attempt failed
+	version, confirmed := g.unguarded.State().Version, g.remote == nil
 	s := &gridSource{g: g, queue: g.keyQueues.Begin(ctx, g.router), unversioned: options.Unversioned, port: options.Txn}
 	for wait, onSnapshot := transactionWait, false; ; {
 		s.tx = Tx{ctx: ctx, source: s}
@@ -49,6 +50,8 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):
 			// The timeout hit in the middle of a retry.
 			return fmt.Errorf("grid: the transaction met others until its time was up: %w", errors.Join(before, err))
+		case !confirmed && !errors.Is(err, ErrIndeterminate) && g.remote.Outdated(err, version):
+			confirmed = true // one more run decides, whatever else changes meanwhile
 		default:
 			return err
 		}

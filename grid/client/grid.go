@@ -78,14 +78,6 @@ func (g *Grid) current(id space.ID) *space.Definition {
 	return def
 }
 
-// conform validates the fields that an operation writes against the current definition of its space.
-func (g *Grid) conform(op *space.Op) error {
-	if def := g.current(op.Space); def != nil {
-		return declared.Conform(def, op)
-	}
-	return nil // the partition reports the missing space
-}
-
 // do executes one operation on a key.
 func (g *Grid) do(ctx context.Context, op space.Op, options []WriteOption) (space.Result, error) {
 	for _, o := range options {
@@ -101,7 +93,7 @@ func (g *Grid) do(ctx context.Context, op space.Op, options []WriteOption) (spac
 // run executes operations on one key as an atomic command. Only the first may write fields.
 func (g *Grid) run(ctx context.Context, ops ...space.Op) ([]space.Result, error) {
 	if ops[0].Kind == space.KindFields {
-		if err := g.conform(&ops[0]); err != nil {
+		if err := g.remote.Conform(&ops[0]); err != nil {
 			return nil, err
 		}
 	}

@@ -28,7 +28,7 @@ func (s *Space[T]) Insert(ctx context.Context, v *T, options ...WriteOption) (Ve
 func (s *Space[T]) writeDrawn(ctx context.Context, v *T, options []WriteOption) (version Version, err error) {
 	from := typed.KeySource{ID: func(wish typed.IDWish) (int64, error) { return s.g.handle.NextID(ctx, "", s.def.Name, nil, wish) }, UUID: handle.NewUUID}
 	err = s.codec.WriteDrawn(s.g.current(s.def.ID), v, from, func(drawn bool) error {
-		e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), v, nil)
+		e, err := s.entry(v, nil)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -53,7 +54,7 @@ func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Vers
 	if s.codec.Draws(s.g.current(s.def.ID), &v, options) {
 		return s.writeDrawn(ctx, &v, options)
 	}
-	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v, nil)
+	e, err := s.entry(&v, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -123,7 +124,7 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 	if err := change(&v); err != nil {
 		return err
 	}
-	e, err := s.codec.Entry(s.def, s.g.current(s.def.ID), &v, stored.Value)
+	e, err := s.entry(&v, stored.Value)
 	if err != nil {
 		return err
 	}
@@ -154,7 +155,7 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
 	op, err := typed.ChangeMatchOp(&s.typed, s.codec.Bind(s.g.current(s.def.ID), f), limit, s.codec.Checked(s.g.current(s.def.ID), parts, nil))
 	if err == nil {
-		err = s.g.conform(&op)
+		err = s.g.remote.Conform(&op)
 	}
 	if err != nil {
 		return nil, err
@@ -218,4 +219,9 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 		return v, err
 	}
 	return s.codec.Taken(es[0])
+}
+
+// entry encodes a value for writing. stored are the fields that it was read from, or nil.
+func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
+	return handle.Validated(s.g.remote, func() (Entry, error) { return s.codec.Entry(s.def, s.g.current(s.def.ID), v, stored) })
 }

@@ -235,6 +235,8 @@ type leadership struct {
 	flushed   atomic.Uint64 // the sum of the partitions' seqs at the last flush: see view_member.go
 	// definedStale says that a request may have applied a definition after the leaderLoop had applied a newer one.
 	definedStale atomic.Bool
+	// configured is the latest configuration that the leaderLoop has applied to all partitions, or nil.
+	configured atomic.Pointer[appliedConfig]
 
 	// The remaining fields belong to the leader's goroutine.
 	loop       *leaderLoop

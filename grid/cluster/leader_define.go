@@ -9,12 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
 	// definitionWait is how long a command for an unknown space waits for the definition to reach this
 	// member.
 	definitionWait = time.Second
+	// alteredPoll is the pause between two looks at a partition that lacks the altered fields of a space.
+	alteredPoll = time.Millisecond
 	// defineBatchSpaces ends a batch of partitions once it has compared that many definitions. Requests run between
 	// batches, and the proposal queue has room for them.
 	defineBatchSpaces = 2048
@@ -121,7 +124,10 @@ func (lp *leaderLoop) define(ctx context.Context) error {
 			return err
 		}
 		err := lp.l.ProposeSystem(ctx, b.commands)
-		if lp.defined.note(&b, err == nil); err != nil || b.last {
+		if lp.defined.note(&b, err == nil); err == nil && b.last {
+			lp.l.configured.Store(&b.config)
+		}
+		if err != nil || b.last {
 			return err
 		}
 	}
@@ -164,7 +170,7 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *grou
 	}
 }
 
-// ensureAllDefined calls ensureDefined for every space that ops use.
+// ensureAllDefined calls ensureDefined and awaitAlteredFields for every space that ops use.
 func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *group.Hosted, ops []space.Op) error {
 	last := space.ID(0)
 	for i := range ops {
@@ -172,8 +178,31 @@ func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *g
 			if err := h.ensureDefined(ctx, l, p, id); err != nil {
 				return err
 			}
+			h.awaitAlteredFields(ctx, l, p, id)
 			last = id
 		}
 	}
 	return nil
+}
+
+// awaitAlteredFields blocks until the leaderLoop has given a partition the declared fields of a space, for at most
+// definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label.
+func (h *groupReplica) awaitAlteredFields(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) {
+	lags := func() bool {
+		s := h.Control.State()
+		if c := l.configured.Load(); c != nil && sameList(c.spaces, s.Spaces) {
+			return false
+		}
+		want, exists := s.SpaceByID(id)
+		has := p.Definition(id)
+		return exists && has != nil && !slices.Equal(has.Fields, want.Fields)
+	}
+	if !lags() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, definitionWait)
+	defer cancel()
+	for waits := true; waits; {
+		waits = backoff.Pause(ctx, alteredPoll) && lags()
+	}
 }

@@ -19,6 +19,7 @@ type Remote struct {
 
 	topology  *router.RemoteTopology
 	refresher definitionRefresher
+	refusals  refusalFetcher
 }
 
 // KeepCurrent makes the handle track altered definitions from here on, as a member does.
