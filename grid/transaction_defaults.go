@@ -82,5 +82,6 @@ func (x *txEntry) mutationsNeedDefaults(def *space.Definition, ms []space.Mutati
 }
 
 func isComputed(def *space.Definition, field string) bool {
-	return slices.ContainsFunc(private.Space.ColumnRules(&def.Source).List(), func(c columnrule.Column) bool { return c.Field == field && c.Rules&columnrule.Computed != 0 })
+	columns := private.Space.ColumnRules(&def.Source).List()
+	return slices.ContainsFunc(columns, func(c columnrule.Column) bool { return c.Field == field && c.Rules&columnrule.Computed != 0 })
 }

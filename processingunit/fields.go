@@ -12,6 +12,8 @@ type privateAPI struct{}
 
 type friendAccess = friend.Access[privateAPI]
 
+var _ friendAccess = Unit{}.friendAccess
+
 // ReportFields adds the fields that a unit stores in its spaces to a report. It connects the unit to package member,
 // whose programs print it with --print-fields for spacegrid unit update.
 func (privateAPI) ReportFields(u *Unit, r *evolution.Report) {

@@ -17,6 +17,8 @@ type privateAPI struct{}
 
 type friendAccess = friend.Access[privateAPI]
 
+var _ friendAccess = Server{}.friendAccess
+
 // CheckLibrary fails with grid.ErrInvalid if FUNCTION LOAD would refuse a source in any grid.
 func (privateAPI) CheckLibrary(source []byte) error {
 	_, err := new(scriptCache).compileLibrary(source)

@@ -10,6 +10,8 @@ type privateAPI struct{}
 
 type friendAccess = friend.Access[privateAPI]
 
+var _ friendAccess = Node{}.friendAccess
+
 // IsDeclared is [control.IsDeclared], for packages outside grid.
 func (privateAPI) IsDeclared(r *Reader) bool { return control.IsDeclared(r) }
 

@@ -14,6 +14,8 @@ type privateAPI struct{}
 
 type friendAccess = friend.Access[privateAPI]
 
+var _ friendAccess = Partition{}.friendAccess
+
 var privatePredicate = friend.Of[*predicate.Predicate]()
 
 // The two parts of Definition.Validate.

@@ -21,8 +21,8 @@ const defaultSortBytes = 4 << 20
 // then by key. That is a total order over all partitions, and it depends on nothing but the entries, so a
 // position in it is valid on every replica.
 type Sort struct {
-	// By is the path of the field, with dots. Entries that lack it are left out, unless it has a [Field.Column].
-	// If By is empty, all entries have the same value.
+	// By is the path of the field, with dots. Entries that lack it are left out, except for the columns of
+	// tables. If By is empty, all entries have the same value.
 	By string
 	// Descending reverses the whole order, including that of ties. It needs By.
 	Descending bool

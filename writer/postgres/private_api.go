@@ -7,6 +7,8 @@ type (
 	friendMethods = friend.Methods
 )
 
+var _ friendAccess = Writer{}.friendAccess
+
 // optionalMethods has the methods of a writer that the pump and the grid look for in a sink, with [friend.As].
 // Applications do not call them.
 type optionalMethods struct{ w *Writer }

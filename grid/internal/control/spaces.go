@@ -119,7 +119,8 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	c.alterFields(&def)
 	c.alterConstraints(&def)
 	// A reader may have declared the field under its new name since the sender has looked.
-	private.Space.AddAliases(&def, slices.DeleteFunc(slices.Clone(c.schema.AddAliases), func(a space.Alias) bool { return private.Space.Declares(&d.Spaces[i], a.Name) }))
+	declared := func(a space.Alias) bool { return private.Space.Declares(&d.Spaces[i], a.Name) }
+	private.Space.AddAliases(&def, slices.DeleteFunc(slices.Clone(c.schema.AddAliases), declared))
 	if c.Lease != nil {
 		if def.Lease = *c.Lease; def.Mode == space.Eventual && def.Lease != old.Lease {
 			return refuse(CodeSpaceConflict, "the lease of the eventual space %q is fixed, because its views apply it: set one on each write", def.Name)

@@ -213,8 +213,9 @@ func (o *ownedTables) newTables(db *database, from source.Rereader) (tables []*o
 func (o *ownedTables) releaseSink(ctx context.Context) error {
 	spaces := o.router.State().Spaces
 	for i := range spaces {
-		if s := &spaces[i].Source; s.Number == o.reader.Number && private.Space.ColumnRules(s).Version() != 0 {
-			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: columnrule.NewTable(0, private.Space.ColumnRules(s).List())}); err != nil {
+		s := &spaces[i].Source
+		if rules := private.Space.ColumnRules(s); s.Number == o.reader.Number && rules.Version() != 0 {
+			if _, err := o.router.Control(ctx, &control.SetLimits{Space: spaces[i].ID, Reader: s.Number, Columns: columnrule.NewTable(0, rules.List())}); err != nil {
 				return err
 			}
 		}

@@ -202,19 +202,20 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	if private.Space.ColumnRules(&def.Source) != private.Space.ColumnRules(&want.Source) {
+	rules := private.Space.ColumnRules(&want.Source)
+	if private.Space.ColumnRules(&def.Source) != rules {
 		t.enforced = columnrule.Table{}
-		if _, err := t.router.Control(ctx, &control.SetLimits{Space: def.ID, Reader: t.reader.Number, Columns: private.Space.ColumnRules(&want.Source)}); err != nil {
+		if _, err := t.router.Control(ctx, &control.SetLimits{Space: def.ID, Reader: t.reader.Number, Columns: rules}); err != nil {
 			return err
 		}
 	}
-	if t.enforced == private.Space.ColumnRules(&want.Source) {
+	if t.enforced == rules {
 		return nil
 	}
 	if err := t.awaitColumns(ctx, &want); err != nil {
 		return err
 	}
-	t.enforced = private.Space.ColumnRules(&want.Source)
+	t.enforced = rules
 	return nil
 }
 

@@ -70,7 +70,7 @@ func (op condOp) ordering() bool   { return op >= opLt && op <= opGe }
 // cond is a condition in normal form: a tree of junctions over leaves, without
 // a not. It is immutable.
 //
-// because nothing negates, and since and is the least and or the greatest of
+// Because nothing negates, and since and is the least and or the greatest of
 // its parts in the order false, unknown, true, the whole is true exactly if it
 // is so when every unknown leaf counts as false. Matching therefore needs two
 // values only.

@@ -11,6 +11,8 @@ type privateAPI struct{}
 
 type friendAccess = friend.Access[privateAPI]
 
+var _ friendAccess = Predicate{}.friendAccess
+
 func (privateAPI) HasCasts(encoding []byte) bool { return hasCasts(encoding) }
 
 func (privateAPI) Rename(p *Predicate, stored func(name string) string) (*Predicate, error) {

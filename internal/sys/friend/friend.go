@@ -9,6 +9,7 @@
 //	type privateAPI struct{}
 //	type friendAccess = friend.Access[privateAPI] // the alias keeps the embedded field unexported
 //	type Partition struct{ friendAccess }
+//	var _ friendAccess = Partition{}.friendAccess // linters see no other use of the field
 //	func (privateAPI) Delayed(p *Partition) bool
 //
 //	// In any package of this module:

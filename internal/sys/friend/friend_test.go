@@ -23,6 +23,8 @@ type counter struct {
 	count int
 }
 
+var _ friendAccess = counter{}.friendAccess
+
 func (privateAPI) Count(c *counter) int { return c.count }
 
 type sink struct{ friendMethods }
