@@ -173,6 +173,17 @@ func TestCollatedKeysOfASink(t *testing.T) {
 	})
 }
 
+// A new row that a cascade deletes in the same transaction is not taken for one with another spelling of its key.
+func TestCascadeToANewRowWithACollatedKey(t *testing.T) {
+	s := newShop(t, `CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+		CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1);
+		CREATE TABLE t (id text COLLATE nocase PRIMARY KEY, parent int REFERENCES p ON DELETE CASCADE)`)
+	s.read("{table: p, owner: grid}, {table: t, owner: grid}")
+	s.commit(`t ann {"parent":1}`, "p 1")
+	s.wantRejected(0, "")
+	s.wantRows("SELECT count(*) FROM (SELECT FROM p UNION ALL SELECT FROM t) x", "(0)")
+}
+
 // An update or delete that a policy skips is a dead letter, unless the row is as meant. A policy may come at any time.
 func TestWritesThatAPolicySkips(t *testing.T) {
 	inBothModes(t, func(t *testing.T, ordered bool) {

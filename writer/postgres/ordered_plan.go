@@ -176,10 +176,7 @@ func (p *plan) addDelete(s *step) {
 	if p.found[s.row()] = (presence{}); row == nil {
 		return
 	}
-	if inserted := p.inserted[l]; len(inserted) > 0 { // a row that is gone could not be checked
-		delete(p.inserted, l)
-		p.barrier(statement{call: func() error { return p.checkSpelling(inserted) }})
-	}
+	p.checkSpellingBeforeDelete(l)
 	if l.existing.spelling == spellingExact || was.asSpelled() {
 		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
 		return
@@ -192,6 +189,21 @@ func (p *plan) addDelete(s *step) {
 	}
 	at := len(p.statements)
 	p.barrier(statement{verb: verbDelete, rows: []*rowValues{row}, call: func() error { return p.deleteSpelled(p.statements[at].rows) }})
+}
+
+// checkSpellingBeforeDelete checks the inserts whose rows a delete from a table may remove, also by a cascade. A row that is gone
+// could not be checked.
+func (p *plan) checkSpellingBeforeDelete(from *layout) {
+	var inserted []*step
+	for l, steps := range p.inserted {
+		if l == from || l.traits.cascades {
+			inserted = append(inserted, steps...)
+			delete(p.inserted, l)
+		}
+	}
+	if len(inserted) > 0 {
+		p.barrier(statement{call: func() error { return p.checkSpelling(inserted) }})
+	}
 }
 
 func (p *plan) addInsert(row *rowValues) {
