@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // skipWriter is a Resync of a sink that keeps rows which have no entry. A snapshot alone cannot
@@ -41,7 +42,7 @@ func (p *Pump) yieldSkipped(f *feed, r Resync, image *space.Image, yield func(re
 		}
 		if err == nil {
 			after = changes[len(changes)-1].Seq
-			changes, err = p.wanted(changes)
+			changes, err = p.wantedSkipped(changes)
 		}
 		if err != nil {
 			yield(resyncStep{err: err})
@@ -62,4 +63,24 @@ func (p *Pump) yieldSkipped(f *feed, r Resync, image *space.Image, yield func(re
 		}
 	}
 	return true
+}
+
+// wantedSkipped returns the changes that the sink gets, and the removals by which a reader has followed a cascade.
+func (p *Pump) wantedSkipped(changes []space.Change) ([]space.Change, error) {
+	kept := changes[:0]
+	for i := range changes {
+		c := &changes[i]
+		wants, err := p.wants(c)
+		if asDelete, ok := order.Cascaded(c.Extra); ok && !wants && err == nil {
+			c.Extra = asDelete // it names the reader, whose sink alone gets it
+			wants, err = p.wants(c)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if wants {
+			kept = append(kept, *c)
+		}
+	}
+	return kept, nil
 }

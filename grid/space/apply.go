@@ -703,6 +703,9 @@ func (p *Partition) installEffect(x *effect, left int) {
 		}
 		ch.Extra = x.appendDefaulted(ch.Extra, p.Level())
 	}
+	if x.cascaded && !x.exists {
+		ch.Extra = order.AppendCascaded(ch.Extra, x.space.def.Source.appendWriteBack(nil))
+	}
 	if x.label != nil {
 		ch.Extra = x.label.appendField(ch.Extra)
 	}

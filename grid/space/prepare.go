@@ -82,6 +82,7 @@ type effect struct {
 	released bool   // the command shows the entry again
 	inserted bool   // a write required the key to be absent
 	byReader bool   // the change comes from the database
+	cascaded bool   // it is a removal that follows a cascade there
 	claimed  Time   // the end of the claim that the command makes, or 0
 	delayed  bool   // that claim is a delay, and has no holder
 	token    Token  // of that claim, once installed

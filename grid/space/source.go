@@ -43,7 +43,7 @@ const (
 	// OpPutRow writes Value under Key, if the entry has version Match or Match is 0, and is absent or
 	// Mode is not ModeInsert. In a space with OnMiss it only updates what is in memory.
 	OpPutRow OpCode = 30
-	// OpDeleteRow removes the entry under Key, if there is one.
+	// OpDeleteRow removes the entry under Key, if there is one. ModeUpdate says that a cascade has deleted its row.
 	OpDeleteRow OpCode = 31
 	// OpSweepRows examines Limit entries from the order in Value, a uvarint, and removes those whose
 	// version is at most Match. Result.Count is the number examined, and Result.Version the next order.
@@ -257,7 +257,7 @@ func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
 	case !e.exists && sp.def.Source.OnMiss && (o.Code == OpDeleteRow || !p.wanted(sp, o.Key)):
 		return p.setMarker(sp, o.Key, markerChanged)
 	case o.Code == OpDeleteRow:
-		e.byReader = true
+		e.byReader, e.cascaded = true, o.Mode == ModeUpdate && p.Level() >= LevelColumns
 		e.remove(Deleted)
 		return OK
 	case e.exists && o.Match == 0 && bytes.Equal(e.entry.Value, o.Value) && !p.loading(sp):

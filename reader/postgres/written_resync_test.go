@@ -35,6 +35,29 @@ func TestResyncLeavesEntriesAndRowsEqual(t *testing.T) {
 	o.wantRow("SELECT count(*) FROM t WHERE n = 0 AND rev = 2", fmt.Sprint(chains))
 }
 
+// A restored dump has a row again that a cascade had deleted. Its parent has been written again, so the resync repeats no
+// cascade, and deletes the row itself.
+func TestResyncDeletesWhatACascadeHadDeleted(t *testing.T) {
+	t.Parallel()
+	o := onSingle(t, `CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE seats (id int PRIMARY KEY, show int REFERENCES t ON DELETE CASCADE);
+		INSERT INTO t VALUES (1), (2); INSERT INTO seats VALUES (7, 1), (8, 2)`, "{table: t, owner: grid}, {table: seats, owner: grid}")
+	o.converge()
+	o.sql("CREATE TABLE dumped AS TABLE spacegrid.watermark")
+	o.delete("t", "1")
+	o.write("1", `{"id": 1}`)
+	o.converge()
+	o.wantRow("SELECT string_agg(id::text, ' ') FROM seats", "8")
+
+	o.pause(true)
+	o.awaitPause()
+	o.sql(`INSERT INTO seats VALUES (7, 1);
+		UPDATE spacegrid.watermark w SET seq = d.seq FROM dumped d WHERE (w.sink, w.partition) = (d.sink, d.partition)`)
+	o.must(o.g.ResyncSink(o.bounded(), o.name))
+	o.pause(false)
+	o.converge()
+	o.wantRow("SELECT string_agg(id::text, ' ') FROM seats", "8")
+}
+
 // A remote handle that has the definition from before a migration does not add to a field with a default as if it were zero.
 // And where a transaction sets that field and then leaves it out, the field keeps what was set.
 func TestRemoteTransactionKnowsANewDefault(t *testing.T) {

@@ -245,6 +245,9 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 			continue
 		case !s.exists:
 			op = space.Op{Code: space.OpDeleteRow, Space: def.ID, Target: t.reader.Number, Key: s.Key, Match: s.entry.Version}
+			if !t.database.tables[t.index].Follow { // otherwise the row may only have left the table's where
+				op.Mode = space.ModeUpdate
+			}
 		}
 		p := space.PartitionOf(s.Key, len(t.router.State().Table))
 		calls, of = append(calls, &cluster.Call{Partition: p, Once: true, Ops: []space.Op{op}}), append(of, s)

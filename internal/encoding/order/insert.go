@@ -10,15 +10,20 @@ func AppendInsert(extra []byte) []byte { return append(extra, insertField, 0) }
 
 // IsInsert reports whether the numbered fields of a change say that it is an insert-if-absent.
 func IsInsert(extra []byte) bool {
+	_, ok := fieldOf(extra, insertField)
+	return ok
+}
+
+func fieldOf(extra []byte, wanted uint64) (value []byte, ok bool) {
 	for fields := (reader{b: extra}); len(fields.b) > 0; {
 		number, length := fields.uvarint(), fields.uvarint()
 		if fields.failed || length > uint64(len(fields.b)) {
 			break
 		}
-		if number == insertField {
-			return true
+		if number == wanted {
+			return fields.b[:length], true
 		}
 		fields.b = fields.b[length:]
 	}
-	return false
+	return nil, false
 }
