@@ -60,7 +60,8 @@ var errNoGrid = &space.Error{
 	Hint: "nothing was done; declare what the unit uses with package processingunit, and use it in the unit's functions",
 }
 
-// ErrClosed is returned by operations on a Grid after Close.
+// ErrClosed is returned by operations on a Grid after Close, or after its grid has been replaced by an incompatible one.
+// The latter also matches ErrUnavailable, but no retry succeeds: dial again.
 var ErrClosed = cluster.ErrRouterClosed
 
 // HandlerError is the error with which a handler rejected a request: see [Handler].

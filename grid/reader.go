@@ -38,9 +38,9 @@ type (
 var (
 	// ErrLoading means that a reader is still loading the space, so what was asked for may not have
 	// arrived. Retry, or use [Grid.WaitReader].
-	ErrLoading error = &space.Error{Code: space.CodeLoading}
+	ErrLoading error = handle.ErrLoading
 	// ErrReadOnly means that a database owns the space's entries.
-	ErrReadOnly error = &space.Error{Code: space.CodeReadOnly}
+	ErrReadOnly error = handle.ErrReadOnly
 )
 
 // AddReader defines a reader, which fills spaces from the tables of a database. config holds the

@@ -78,6 +78,9 @@ var (
 	ErrClaimed     = space.ErrClaimed     // a worker has claimed the entry
 	ErrLocked      = space.ErrLocked      // a transaction is committing the entry
 
+	ErrReadOnly = handle.ErrReadOnly // a database owns the entries
+	ErrLoading  = handle.ErrLoading  // a reader is still loading them; retry later
+
 	ErrDuplicate  = space.ErrDuplicate  // another entry has the unique value
 	ErrForeignKey = space.ErrForeignKey // the entry refers to none, or others still refer to it
 	ErrCheck      = space.ErrCheck      // a value is null, too long, no label of its enum, or fails a condition
@@ -86,6 +89,7 @@ var (
 	ErrUnknownHandler = rpc.ErrUnknownHandler    // no unit of that name has such a handler
 	ErrLineFull       = rpc.ErrLineFull          // too many calls are queued for the key; retry later
 	ErrOverloaded     = rpc.ErrOverloaded        // a member has refused the request without effect; retry in a second
+	ErrHeldBack       = rpc.ErrHeldBack          // a required sink is too far behind; the write had no effect
 	ErrUnavailable    = rpc.ErrUnavailable       // no member served the request in time; it had no effect
 	ErrIndeterminate  = rpc.ErrIndeterminate     // the request may or may not have taken effect
 	ErrClosed         = rpc.ErrRouterClosed      // the Grid was closed, or its cluster was replaced

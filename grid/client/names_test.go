@@ -26,6 +26,7 @@ func TestValuesAreThoseOfPackageGrid(t *testing.T) {
 		{client.ErrLineFull, grid.ErrLineFull}, {client.ErrUnavailable, grid.ErrUnavailable}, {client.ErrClosed, grid.ErrClosed},
 		{client.ErrIndeterminate, grid.ErrIndeterminate}, {client.ErrPartial, grid.ErrPartial},
 		{client.ErrLogin, grid.ErrLogin}, {client.ErrDenied, grid.ErrDenied},
+		{client.ErrReadOnly, grid.ErrReadOnly}, {client.ErrLoading, grid.ErrLoading}, {client.ErrHeldBack, grid.ErrHeldBack},
 	} {
 		if pair[0] != pair[1] {
 			t.Errorf("error %d: %v is not %v", i, pair[0], pair[1])

@@ -14,6 +14,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
+// These are grid.ErrLoading and grid.ErrReadOnly.
+var (
+	ErrLoading  error = &space.Error{Code: space.CodeLoading}
+	ErrReadOnly error = &space.Error{Code: space.CodeReadOnly}
+)
+
 // CreateSpace implements grid.Grid.CreateSpace.
 func (h *Handle) CreateSpace(ctx context.Context, def space.Definition) (space.Definition, error) {
 	if err := def.Validate(); err != nil {
