@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -66,7 +67,12 @@ func (h Held[T]) Nack(ctx context.Context, o NackOptions, parts ...ChangePart) e
 }
 
 // keyArgument resolves a key that is given as a T or as Keys.
-func (s *Space[T]) keyArgument(key any) any { return s.codec.KeyArgument(&s.def, key) }
+func (s *Space[T]) keyArgument(key any) any {
+	if s.g == nil || !s.codec.SpellsTypedKeys() {
+		return s.codec.KeyArgument(&s.def, key)
+	}
+	return handle.ValidatedKey(s.g.remote, func() any { return s.codec.KeyArgument(s.codec.KeyDefinition(&s.def, s.current()), key) })
+}
 
 // key is [Key] for this space.
 func (s *Space[T]) key(key any) ([]byte, error) { return Key(s.keyArgument(key)) }

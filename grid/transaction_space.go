@@ -62,7 +62,8 @@ func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
 }
 
 func (v TxSpace[T]) write(value *T, options []WriteOption) error {
-	e, err := v.s.codec.Encode(&v.s.def, value)
+	current := v.s.current()
+	e, err := v.s.codec.Encode(v.s.codec.KeyDefinition(&v.s.def, current), value)
 	if err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (v TxSpace[T]) write(value *T, options []WriteOption) error {
 		}
 		e.Lease, keepLease = op.Lease, op.Flags&space.FlagKeepLease != 0
 	}
-	return v.tx.writeTyped(&v.s.def, v.s.current(), &v.s.codec, e, keepLease)
+	return v.tx.writeTyped(&v.s.def, current, &v.s.codec, e, keepLease)
 }
 
 // entryFinisher is a typed.Codec of any type.

@@ -86,7 +86,7 @@ func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error)
 }
 
 func (s *Space[T]) read(ctx context.Context, key any) (v T, e space.Entry, err error) {
-	k, err := Key(s.codec.KeyArgument(s.def, key))
+	k, err := Key(s.keyArgument(key))
 	if err == nil {
 		e, err = s.g.get(ctx, s.def.ID, k)
 	}
@@ -138,7 +138,7 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 // decode into T, the error is an [*UnfitError].
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
 	parts, lease, renews := typed.CutRenewal(s.codec.Checked(s.g.current(s.def.ID), parts, nil))
-	op, err := typed.KeyedChangeOp(s.def, s.codec.KeyArgument(s.def, key), s.codec.KeyField, parts)
+	op, err := typed.KeyedChangeOp(s.def, s.keyArgument(key), s.codec.KeyField, parts)
 	if err != nil {
 		return Changed[T]{}, err
 	}
@@ -171,7 +171,7 @@ func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts .
 // Renew gives the entry under a key a new lease, counted from now: a duration, Forever, or 0 for the
 // space's default. It returns the new version, or ErrNotFound.
 func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, options ...WriteOption) (Version, error) {
-	k, err := Key(s.codec.KeyArgument(s.def, key))
+	k, err := Key(s.keyArgument(key))
 	if err != nil {
 		return 0, err
 	}
@@ -181,7 +181,7 @@ func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, opti
 
 // Delete removes the entry under a key and reports whether there was one.
 func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
-	k, err := Key(s.codec.KeyArgument(s.def, key))
+	k, err := Key(s.keyArgument(key))
 	if err != nil {
 		return false, err
 	}
@@ -200,7 +200,7 @@ func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (v
 	for _, o := range options {
 		o(&op)
 	}
-	e, err := s.g.handle.TakeKey(ctx, op, s.codec.KeyArgument(s.def, key))
+	e, err := s.g.handle.TakeKey(ctx, op, s.keyArgument(key))
 	if err != nil {
 		return v, err
 	}
@@ -224,4 +224,12 @@ func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOpti
 // entry encodes a value for writing. stored are the fields that it was read from, or nil.
 func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
 	return handle.Validated(s.g.remote, func() (Entry, error) { return s.codec.Entry(s.def, s.g.current(s.def.ID), v, stored) })
+}
+
+// keyArgument resolves the key of a call.
+func (s *Space[T]) keyArgument(key any) any {
+	if !s.codec.SpellsTypedKeys() {
+		return s.codec.KeyArgument(s.def, key)
+	}
+	return handle.ValidatedKey(s.g.remote, func() any { return s.codec.KeyArgument(s.codec.KeyDefinition(s.def, s.g.current(s.def.ID)), key) })
 }

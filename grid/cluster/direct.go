@@ -23,6 +23,7 @@ type directAccess struct {
 	table   []GroupID
 	held    *groupReplica // the entered group, or nil
 	solo    *directState
+	lead    *leadership   // of held
 	writes  bool          // held was entered for writing, so the log is not being applied
 	alone   bool          // reads of held need no quorum check; false if not known yet
 	since   time.Duration // age of the leadership when held was entered
@@ -109,7 +110,7 @@ func (d *directAccess) enter(g GroupID) bool {
 		}
 		return false
 	}
-	d.held, d.solo, d.writes, d.alone, d.since, d.left = h, solo, writes, writes, time.Since(solo.started), directTurn
+	d.held, d.solo, d.lead, d.writes, d.alone, d.since, d.left = h, solo, l, writes, writes, time.Since(solo.started), directTurn
 	return true
 }
 
@@ -225,6 +226,9 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 	for i := range ops {
 		if ordered.Has(ops[i].Space) {
 			return false // only the regular path gives it a commit stamp
+		}
+		if ops[i].Kind == space.KindFields && d.lead.lacksFields(state, p.Hosted, ops[i].Space) {
+			return false // the regular path waits for them
 		}
 		if state.PartitionOf(ops[i].Space, ops[i].Key) != id {
 			return false // the regular path's admission check decides, and reports why

@@ -188,15 +188,7 @@ func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *g
 // awaitAlteredFields blocks until the leaderLoop has given a partition the declared fields of a space, for at most
 // definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label.
 func (h *groupReplica) awaitAlteredFields(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) {
-	lags := func() bool {
-		s := h.Control.State()
-		if c := l.configured.Load(); c != nil && sameList(c.spaces, s.Spaces) {
-			return false
-		}
-		want, exists := s.SpaceByID(id)
-		has := p.Definition(id)
-		return exists && has != nil && !slices.Equal(has.Fields, want.Fields)
-	}
+	lags := func() bool { return l.lacksFields(h.Control.State(), p, id) }
 	if !lags() {
 		return
 	}
@@ -205,4 +197,14 @@ func (h *groupReplica) awaitAlteredFields(ctx context.Context, l *leadership, p 
 	for waits := true; waits; {
 		waits = backoff.Pause(ctx, alteredPoll) && lags()
 	}
+}
+
+// lacksFields reports whether a partition has a space with other declared fields than the control state.
+func (l *leadership) lacksFields(s *State, p *group.Hosted, id space.ID) bool {
+	if c := l.configured.Load(); c != nil && sameList(c.spaces, s.Spaces) {
+		return false
+	}
+	want, exists := s.SpaceByID(id)
+	has := p.Definition(id)
+	return exists && has != nil && !slices.Equal(has.Fields, want.Fields)
 }

@@ -37,6 +37,9 @@ func (p *Partition) conformed(sp *entries, o *Op) (*Op, Code) {
 	}
 	conformed := *o
 	changed, err := sp.def.conformWrite(&conformed)
+	if refusal, ok := errors.AsType[*Error](err); ok && p.Level() >= LevelConstraints {
+		return o, p.explain(refusal) // the sender has had an earlier definition
+	}
 	if err != nil || sp.def.misspellsKey(o) {
 		return o, CodeInvalid
 	}

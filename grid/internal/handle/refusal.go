@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
@@ -55,6 +56,16 @@ func Validated[T any](r *Remote, validate func() (T, error)) (T, error) {
 		return validate()
 	}
 	return valid, err
+}
+
+// ValidatedKey is [Validated] for a result of typed.Codec.KeyArgument, which holds its own error.
+func ValidatedKey(r *Remote, argument func() any) any {
+	key, _ := Validated(r, func() (any, error) {
+		key := argument()
+		_, err := typed.Key(key)
+		return key, err
+	})
+	return key
 }
 
 // Conform is declared.Conform with the current definition of the operation's space, which may be missing. It blocks as [Validated] does.

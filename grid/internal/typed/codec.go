@@ -70,7 +70,7 @@ func (c *Codec[T]) LeaseOf(v *T) (time.Duration, error) {
 // Entry encodes a value for writing to the space def, whose current definition may be nil. It is Encode followed
 // by Finish.
 func (c *Codec[T]) Entry(def, current *space.Definition, v *T, stored []byte) (Entry, error) {
-	e, err := c.Encode(def, v)
+	e, err := c.Encode(c.KeyDefinition(def, current), v)
 	if err != nil {
 		return Entry{}, err
 	}

@@ -96,6 +96,17 @@ func (l *Layout) settleKey() error {
 // boolean or a time.
 func (l *Layout) composite() bool { return l.key < 0 }
 
+// SpellsTypedKeys reports whether the spelling of a key depends on the declared types of a space, which may be altered. l may be nil.
+func (l *Layout) SpellsTypedKeys() bool { return l != nil && l.composite() }
+
+// KeyDefinition returns the definition by which keys are spelled: the current one, unless that is nil or makes no difference.
+func (l *Layout) KeyDefinition(opened, current *space.Definition) *space.Definition {
+	if current != nil && l.SpellsTypedKeys() {
+		return current
+	}
+	return opened
+}
+
 // KeyNames returns the fields that spell a key after its {tag}. Do not modify the result.
 func (l *Layout) KeyNames() []string { return l.keyParts }
 
