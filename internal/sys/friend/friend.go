@@ -24,7 +24,7 @@ type Access[API any] struct{}
 func (Access[API]) api() (api API) { return api }
 
 // Of returns the API that T offers with an embedded [Access].
-func Of[T interface{ api() API }, API any]() (api API) { return api }
+func Of[T interface{ api() API }, API any]() API { return Access[API]{}.api() }
 
 // Methods holds the optional methods of a value that callers know only by an interface, such as a sink.
 // A public type embeds it under an unexported alias.
