@@ -167,7 +167,8 @@ func (b *Batch) Len() int { return len(b.steps) }
 // slices until the batch has run.
 //
 // The fields that it writes are validated against the space's key field and declared fields: see
-// [space.Definition]. If they do not match, its result is ErrInvalid.
+// [space.Definition]. If they do not match, its result is ErrInvalid. A remote handle first fetches the
+// definition again, so Do may then block for up to a second.
 func (b *Batch) Do(op space.Op) int {
 	if op.Code == space.OpStructure {
 		return b.doStructure(&op)

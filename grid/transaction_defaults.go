@@ -27,7 +27,8 @@ func (x *txEntry) completedWrite(def *space.Definition, value []byte) []byte {
 // completeOwnWrite reads the stored entry for a write that was buffered without it, if that lacks a column with a default.
 func (tx *Tx) completeOwnWrite(x *txEntry) error {
 	def, own := x.incomplete, x.entry
-	if x.incomplete = nil; x.looked || x.fields() == nil || !private.Space.ColumnRules(&def.Source).LacksComputed(own.Value) {
+	x.incomplete = nil
+	if x.looked || x.fields() == nil || !private.Space.ColumnRules(&def.Source).LacksComputed(own.Value) {
 		return nil
 	}
 	x.written, x.present = false, false

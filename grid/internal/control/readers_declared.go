@@ -12,7 +12,7 @@ import (
 // because no member hosts it. Adding the reader replaces it.
 const KindDeclared = "spacegrid.declared"
 
-// IsDeclared reports whether a reader is a placeholder of KindDeclared.
+// IsDeclared reports whether a reader only holds its spaces until it can be added: see [KindDeclared].
 func IsDeclared(r *Reader) bool { return r.Kind == KindDeclared }
 
 // declare adds or replaces a placeholder. It does nothing if the reader has been added.

@@ -284,7 +284,8 @@ func (t *ownedTable) recall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.stored = entries[0].Version; t.stored == 0 || private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) { // the latter is from an earlier time with this reader
+	t.stored = entries[0].Version
+	if t.stored == 0 || private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) { // the latter is from an earlier time with this reader
 		return nil
 	}
 	text, _, _ := msgp.ReadString(field(entries[0].Value, "record"))

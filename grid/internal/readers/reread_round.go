@@ -157,7 +157,8 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 			w.settle(key, k, v.watermark, v.complete)
 			break
 		}
-		if v.op = private.Space.PatchOp(def, e, patches); len(v.op.Value) <= space.MaxValueBytes {
+		v.op = private.Space.PatchOp(def, e, patches)
+		if len(v.op.Value) <= space.MaxValueBytes {
 			return v, false
 		}
 		w.block(key, obstacleUnfit, now)
