@@ -151,16 +151,25 @@ func (c *client) writeOtherSpace() error {
 // lookUp reads all keys of the tables that load on a miss.
 func (c *client) lookUp() error {
 	b := c.g.NewBatch()
+	var reads []int
 	for _, t := range c.Tables {
 		def, err := c.g.Describe(c.ctx, c.Space(t.Name))
 		if err != nil {
 			return err
 		}
 		for _, k := range t.Keys() {
-			b.Get(def.ID, []byte(k.ID))
+			reads = append(reads, b.Get(def.ID, []byte(k.ID)))
 		}
 	}
-	return c.g.Run(c.ctx, b)
+	if err := c.g.Run(c.ctx, b); err != nil {
+		return err
+	}
+	for _, at := range reads {
+		if _, err := b.Result(at); err != nil && !errors.Is(err, grid.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // entries returns those in memory.

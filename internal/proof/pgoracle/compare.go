@@ -62,7 +62,7 @@ func (g *Generator) Compare(o *Observed) []string {
 		if g.mayMissCascade(k) {
 			continue
 		}
-		found = append(found, difference(k, "the table", "SQL", o.Rows[k], o.Reference[k], func(name string) bool {
+		found = append(found, difference(k, "the table", "SQL", o.Rows[k], g.expectedRow(k, o), func(name string) bool {
 			return t == nil || name == idColumn || t.Column(name).Kind != Drawn && (precision == Exact || t.Column(name).Kind != Revision)
 		})...)
 	}
@@ -73,6 +73,25 @@ func (g *Generator) Compare(o *Observed) []string {
 // has no record of the cascade if the row has no entry, or has only followed it.
 func (g *Generator) mayMissCascade(k Key) bool {
 	return g.round.Event == SetBack && (g.withoutEntryAtStart[k] || g.frozen[k])
+}
+
+// expectedRow returns that of the reference, with one exception. If a cold start has lost the delete of a parent that was then
+// written again, nothing records the cascade to a child without an entry, so keeping the grid leaves it with that parent.
+func (g *Generator) expectedRow(k Key, o *Observed) Row {
+	row, want := o.Rows[k], o.Reference[k]
+	if g.round.Event != ColdStart || !g.withoutEntryAtStart[k] || !g.frozen[k] || row[parentColumn] == "" {
+		return want
+	}
+	parent := Key{g.Table(k.Table).Parent.Name, g.atStart[k].Parent}
+	if id, _ := row[parentColumn].Unquoted(); id != parent.ID || o.Entries[parent] == nil && !g.withoutEntryAtStart[parent] {
+		return want
+	}
+	if want == nil {
+		return row
+	}
+	want = maps.Clone(want)
+	want[parentColumn] = row[parentColumn]
+	return want
 }
 
 // checkCommands requires that the commands fail if, and only if, there is a reason.

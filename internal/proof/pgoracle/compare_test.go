@@ -38,6 +38,37 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+// After a cold start, a child without an entry may keep a parent that was written again, and differ in nothing else.
+func TestCompareAfterALostCascade(t *testing.T) {
+	parent, child := Key{"t0", "1"}, Key{"t1", "1"}
+	parents := &Table{Name: "t0"}
+	children := &Table{Name: "t1", Parent: parents, Where: true, Columns: []Column{{Name: numberColumn}, {Name: parentColumn}}}
+	entries := Rows{parent: {idColumn: "1"}}
+	for name, c := range map[string]struct {
+		event   Event
+		entries Rows
+		row     Row
+		want    string
+	}{
+		"parent written again": {ColdStart, entries, Row{numberColumn: "-1", parentColumn: "1"}, ""},
+		"parent deleted":       {ColdStart, nil, Row{numberColumn: "-1", parentColumn: "1"}, "parent is 1 in the table"},
+		"another parent":       {ColdStart, entries, Row{numberColumn: "-1", parentColumn: "2"}, "parent is 2 in the table"},
+		"another column":       {ColdStart, entries, Row{numberColumn: "-2", parentColumn: "1"}, "n is -2 in the table"},
+		"nothing was lost":     {Crash, entries, Row{numberColumn: "-1", parentColumn: "1"}, "parent is 1 in the table"},
+	} {
+		g := NewGenerator(&Schema{Tables: []*Table{parents, children}})
+		g.See(Snapshot{parent: {Version: "1"}, child: {Version: "1", Parent: "1", Outside: true}})
+		g.NextRound(1)
+		g.round, g.frozen[child] = Round{Event: c.event}, true
+		got := strings.Join(g.Compare(&Observed{
+			Entries: c.entries, Rows: Rows{parent: entries[parent], child: c.row}, Reference: Rows{parent: entries[parent], child: {numberColumn: "-1"}},
+		}), "\n")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 // A seed always gives the same schema, and the seeds of the full form have every feature and setting.
 func TestSchemasHaveEveryFeature(t *testing.T) {
 	var all strings.Builder

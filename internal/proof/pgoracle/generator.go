@@ -38,7 +38,8 @@ type Generator struct {
 	round   Round
 	// frozen are the keys whose entries may differ from their rows until the round ends, so no transaction may use them.
 	frozen map[Key]bool
-	// withoutEntryAtStart are the rows that had no entry when the round began, or may have had none.
+	// atStart has the rows when the round began, and withoutEntryAtStart those that had no entry, or may have had none.
+	atStart             Snapshot
 	withoutEntryAtStart map[Key]bool
 	rounds, serial      int
 }

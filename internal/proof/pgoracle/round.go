@@ -86,7 +86,7 @@ func (g *Generator) NextRound(left int) Round {
 		r.Invalid, r.CorrectFirst = g.percent(60), g.Reader && g.percent(50)
 	}
 	g.round, g.frozen, g.Expected = r, map[Key]bool{}, Expected{}
-	g.withoutEntryAtStart = map[Key]bool{}
+	g.atStart, g.withoutEntryAtStart = g.rows, map[Key]bool{}
 	for k := range g.rows {
 		g.withoutEntryAtStart[k] = g.withoutEntry(k) || g.Table(k.Table).OnMiss
 	}
