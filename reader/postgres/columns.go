@@ -37,11 +37,7 @@ const numbersQuery = `SELECT attname::text, attnum, attisdropped FROM pg_attribu
 func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	var stamps []struct{ Columns, Labels string }
-	rows, err := db.pool.Query(ctx, labelledStampQuery, quotedNames(db.config.Tables))
-	if err == nil {
-		stamps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Columns, Labels string }])
-	}
+	stamps, err := queryAll(ctx, db, pgx.RowToStructByPos[struct{ Columns, Labels string }], labelledStampQuery, quotedNames(db.config.Tables))
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
@@ -80,8 +76,13 @@ func (t *table) hasLabels(stamp string) bool {
 	return stamp == "" || seen != nil && *seen == stamp
 }
 
-// withTable calls fn with a table's cached description, and again with a new one if that proves out of date.
-func (db *database) withTable(ctx context.Context, index int, fn func(*table) error) (err error) {
+// withTable calls fn, which must only read, with a table's description. It calls it again after a broken connection.
+func (db *database) withTable(ctx context.Context, index int, fn func(*table) error) error {
+	return db.retryRead(ctx, func() error { return db.withDescription(ctx, index, fn) })
+}
+
+// withDescription calls fn with a table's cached description, and again with a new one if that proves out of date.
+func (db *database) withDescription(ctx context.Context, index int, fn func(*table) error) (err error) {
 	t := db.described[index].Load()
 	for range maxDescriptions {
 		if t == nil {

@@ -24,10 +24,8 @@ var _ source.KeyNamer = (*database)(nil)
 func (db *database) NamedKeys(ctx context.Context, sink string, why source.NameReason, after source.NamedKey, limit int) (keys []source.NamedKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	rows, err := db.pool.Query(ctx, namedKeysQuery, sink, int64(why), source.NamedSpace(after.Space), append([]byte{}, after.Key...), limit)
-	if err == nil {
-		keys, err = pgx.CollectRows(rows, pgx.RowToStructByPos[source.NamedKey])
-	}
+	keys, err = queryAll(ctx, db, pgx.RowToStructByPos[source.NamedKey], namedKeysQuery,
+		sink, int64(why), source.NamedSpace(after.Space), append([]byte{}, after.Key...), limit)
 	if err != nil && sqlState(err) != undefinedTable {
 		return nil, fmt.Errorf("read the keys that the sink has named: %w", err)
 	}

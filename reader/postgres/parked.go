@@ -20,10 +20,7 @@ var _ source.ParkedFinder = (*database)(nil)
 func (db *database) Parked(ctx context.Context, sink string, id space.ID, keys [][]byte) (parked [][]byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	rows, err := db.pool.Query(ctx, parkedQuery, sink, int32(id), keys)
-	if err == nil {
-		parked, err = pgx.CollectRows(rows, pgx.RowTo[[]byte])
-	}
+	parked, err = queryAll(ctx, db, pgx.RowTo[[]byte], parkedQuery, sink, int32(id), keys)
 	if err != nil && sqlState(err) != undefinedTable {
 		return nil, fmt.Errorf("look up dead letters: %w", err)
 	}

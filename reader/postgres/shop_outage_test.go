@@ -81,3 +81,60 @@ func TestOutageConcernsOnlyTheSinksSpaces(t *testing.T) {
 		t.Errorf("in the end: %+v, from %+v", st, before)
 	}
 }
+
+// endSessions ends all other sessions of the database, and waits until they are gone.
+func (s *shop) endSessions() {
+	s.Helper()
+	s.sql("SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+}
+
+// A database that has ended the sessions, and takes new ones, fails no look-up.
+func TestLookUpAfterLostConnections(t *testing.T) {
+	s := newShop(t, "CREATE TABLE notes (id int PRIMARY KEY, text text); INSERT INTO notes SELECT generate_series(1, 9), 'x'; CREATE TABLE others AS TABLE notes; ALTER TABLE others ADD PRIMARY KEY (id)")
+	s.read("{table: notes, owner: grid, load: on-miss}, {table: others, load: on-miss}")
+	for id := 1; id <= 3; id++ {
+		for _, name := range []string{"notes", "others"} {
+			got, err := spaceOf[note](s, name).Read(s.bounded(), id)
+			if s.must(err); got.Text != "x" {
+				t.Errorf("%s has %+v", name, got)
+			}
+			s.endSessions()
+		}
+	}
+}
+
+// While the database is away, the host cannot tell what cascades have reached. A wait for the reader then ends with a
+// difference, also after a restart of the grid. It has none if no cascade leads to the tables.
+func TestWaitForCascadesDuringAnOutage(t *testing.T) {
+	var own postgrestest.Shared
+	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
+	server, config := own.Server(t), grid.Config{Dir: t.TempDir()}
+	configureOwned(&config)
+	g, err := grid.Open(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := newWritten(t, g, server.NewDatabase(t), `CREATE TABLE parents (id int PRIMARY KEY); INSERT INTO parents VALUES (1);
+		CREATE TABLE t (id int PRIMARY KEY, parent int); INSERT INTO t VALUES (1, 1)`, "{table: parents, owner: grid}, {table: t, owner: grid}")
+	t.Cleanup(func() { o.must(o.g.Close()) })
+	o.must(server.Stop())
+	if known := o.wait(); known != "" {
+		t.Errorf("without a cascade: %s", known)
+	}
+	o.must(server.Restart())
+	o.sql("ALTER TABLE t ADD FOREIGN KEY (parent) REFERENCES parents ON DELETE SET NULL")
+	o.settle()
+
+	o.commit("parents 1")
+	o.flush()
+	o.must(server.Stop())
+	o.mentions(o.wait(), "may lack what cascades")
+	o.must(g.Close())
+	o.g, err = grid.Open(t.Context(), config)
+	o.must(err)
+	o.mentions(o.wait(), "may lack what cascades")
+
+	o.must(server.Restart())
+	o.settle()
+	o.wantEntry("1", `{"id":1,"parent":null}`)
+}
