@@ -79,8 +79,8 @@ func (db *database) notesOn(ctx context.Context, t *table) (notes []string, err 
 	rows, err := db.pool.Query(ctx, cascadesQuery, t.codec.Table.OID)
 	if err == nil {
 		_, err = pgx.ForEachRow(rows, []any{&name, &parent, &actions}, func() error {
-			notes = append(notes, fmt.Sprintf("foreign key %s of %s refers to table %s with %s; %sthe entries of the rows that it reaches stay as they are, so change them in the grid first",
-				name, t, parent, actions, because(t.Constraints, "unless the grid checks it, ")))
+			notes = append(notes, fmt.Sprintf("foreign key %s of %s refers to table %s with %s; the entries follow if the grid deletes the parent, and otherwise stay as they are",
+				name, t, parent, actions))
 			return nil
 		})
 	}

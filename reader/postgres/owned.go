@@ -19,18 +19,14 @@ const maxDefaultBytes = 256
 // namedTree is treeQuery for the table whose quoted name is in a column called name.
 const namedTree = `(WITH RECURSIVE tree(oid) AS (SELECT to_regclass(name)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid) TABLE tree)`
 
-// cascadedExpression says whether a foreign key of the table of namedTree has an action on delete.
-const cascadedExpression = `EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND confdeltype IN ('c', 'n', 'd') AND conrelid IN ` + namedTree + `)`
-
-// ownedVersionsQuery fingerprints the columns, their types, the files, the triggers, the rules and the cascades of each table in $1.
+// ownedVersionsQuery fingerprints the columns, their types, the files, the triggers and the rules of each table in $1.
 const ownedVersionsQuery = `
 SELECT md5(concat(` + pgtable.ColumnsVersion + `,
 	(SELECT string_agg(concat(' ', t.xmin), '' ORDER BY attnum) FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = to_regclass(name) AND attnum > 0),
 	(SELECT string_agg(concat(' ', relfilenode, relhasrules), '' ORDER BY oid) FROM pg_class WHERE oid IN ` + namedTree + `),
 	(SELECT string_agg(concat(' ', t.xmin, ':', p.xmin), '' ORDER BY t.oid) FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
 		WHERE NOT tgisinternal AND tgrelid IN ` + namedTree + `),
-	(SELECT string_agg(concat(' ', xmin), '' ORDER BY oid) FROM pg_enum),
-	` + cascadedExpression + `))
+	(SELECT string_agg(concat(' ', xmin), '' ORDER BY oid) FROM pg_enum)))
 FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
 
 // enumLabels is an expression for the digests of the enum labels in the type of the pg_attribute row a, also inside
@@ -44,8 +40,7 @@ SELECT concat_ws(':', CASE WHEN has_function_privilege('pg_control_system()', 'E
 		(SELECT oid FROM pg_database WHERE datname = current_database()), to_regclass(name)::oid),
 	` + pgtable.ColumnsVersion + `,
 	(SELECT left(md5(coalesce(string_agg(relfilenode::text, ' ' ORDER BY oid), '')), 16) FROM pg_class WHERE oid IN ` + namedTree + `),
-	EXISTS (SELECT FROM pg_class WHERE relhasrules AND oid IN ` + namedTree + `),
-	` + cascadedExpression + `
+	EXISTS (SELECT FROM pg_class WHERE relhasrules AND oid IN ` + namedTree + `)
 FROM (SELECT $1::text) AS tables(name)`
 
 // constantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
@@ -79,7 +74,11 @@ func (db *database) OwnedVersions(ctx context.Context) ([]string, error) {
 			names = append(names, t.quoted)
 		}
 	}
-	owned, err := queryAll(ctx, db, pgx.RowTo[string], ownedVersionsQuery, names)
+	var owned []string
+	rows, err := db.pool.Query(ctx, ownedVersionsQuery, names)
+	if err == nil {
+		owned, err = pgx.CollectRows(rows, pgx.RowTo[string])
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
@@ -119,7 +118,7 @@ func (db *database) DescribeOwned(ctx context.Context, index int) (owned *source
 // describeOwned fails with source.ErrTablesChanged unless t is current after its last query.
 func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedTable, error) {
 	owned := new(source.OwnedTable)
-	if err := db.pool.QueryRow(ctx, ownedTableQuery, t.quoted).Scan(&owned.Identity, &owned.Version, &owned.Storage, &owned.Triggers, &owned.Cascaded); err != nil {
+	if err := db.pool.QueryRow(ctx, ownedTableQuery, t.quoted).Scan(&owned.Identity, &owned.Version, &owned.Storage, &owned.Triggers); err != nil {
 		return nil, err
 	}
 	triggered, err := db.triggeredColumns(ctx, t, owned)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 )
@@ -97,6 +98,38 @@ func TestReferenceThatIsSetAgainAfterItsParent(t *testing.T) {
 	s.commit("customers 1", "customers 1 {}", `orders 1 {"id":1,"customer":1}`)
 	s.must(s.g.ReplayDeadLetter(s.bounded(), "shop", s.wantRejected(1, "cascades to this row")[0]))
 	s.wantRows("TABLE orders", "(1,1) (2,2)")
+}
+
+// A child that is written again as it was, after its parent was replaced, is not lost to that cascade in silence. Such a write
+// before the delete is no conflict, and neither is the renewal of a lease.
+func TestRepeatedWriteAfterACascade(t *testing.T) {
+	const order = `orders 1 {"id":1,"customer":1}`
+	for action, c := range map[string]struct{ reason, cascaded string }{
+		"CASCADE":  {"the row is not in the table", "(2,2)"},
+		"SET NULL": {"the row has lost a reference", "(1,) (2,2)"},
+	} {
+		t.Run(action, func(t *testing.T) {
+			s := newShop(t, ordersOf(action))
+			s.read(customersAndOrders)
+			s.inOneBatch(func() {
+				s.commit("customers 1")
+				s.commit("customers 1 {}")
+				s.commit(order)
+			})
+			s.must(s.g.ReplayDeadLetter(s.bounded(), "shop", s.wantRejected(1, c.reason)[0]))
+			s.wantEntries("orders", `{"customer":1,"id":1} {"customer":2,"id":2}`)
+			s.wantRows("TABLE orders", "(1,1) (2,2)")
+
+			s.inOneBatch(func() {
+				s.commit(order)
+				s.commit("customers 1")
+				_, err := s.g.Renew(s.bounded(), "orders", []byte("1"), time.Hour)
+				s.must(err)
+			})
+			s.wantRejected(0, "")
+			s.wantRows("TABLE orders", c.cascaded)
+		})
+	}
 }
 
 // Entries follow what the sink's deletes do to their rows: also through a table without a space, along a chain in one table, and

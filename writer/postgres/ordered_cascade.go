@@ -50,16 +50,16 @@ func (o *orderedSession) checkExposed(steps []step, exposed []*step) error {
 		return err
 	}
 	for _, s := range exposed {
-		lost, nulled := !found[s.row()].exists, s.layout.traits.nulled
+		lost := !found[s.row()].exists
 		if lost && s.layout.traits.policies {
 			if err := o.checkHidden(s, steps); err != nil {
 				return err
 			}
 			continue
 		}
-		if !lost && len(nulled) > 0 {
-			whole := &step{item: s.item, kind: stepUpsert, layout: s.layout}
-			if lost, err = o.differs(whole, func(c *layoutColumn) bool { return slices.Contains(nulled, c.name) }); err != nil {
+		if !lost && len(s.layout.traits.nulled) > 0 {
+			lost, err = o.referencesDiffer(s)
+			if err != nil {
 				return err
 			}
 		}
@@ -68,6 +68,12 @@ func (o *orderedSession) checkExposed(steps []step, exposed []*step) error {
 		}
 	}
 	return nil
+}
+
+// referencesDiffer reports whether the row of a step differs from its entry in a column that a delete sets.
+func (o *orderedSession) referencesDiffer(s *step) (bool, error) {
+	whole := &step{item: s.item, kind: stepUpsert, layout: s.layout}
+	return o.differs(whole, func(c *layoutColumn) bool { return slices.Contains(s.layout.traits.nulled, c.name) })
 }
 
 // countCascades calls write, and adds to o.cascaded how many more rows it has deleted from each existing table than txns

@@ -58,6 +58,8 @@ type plan struct {
 	inserted map[*layout][]*step
 	// unwritten are the inserts and deletes that have affected no row, in tables that may skip one.
 	unwritten []*step
+	// repeated are the writes since the last delete that have left their entries as they were: see checkRepeated.
+	repeated map[rowID]*step
 }
 
 // rowID names a row of an existing table by its entry's key.
@@ -70,7 +72,7 @@ func (s *step) row() rowID { return rowID{s.layout, string(s.change.Key)} }
 
 // run writes the steps of transactions. After an error, the caller must roll back.
 func (o *orderedSession) run(txns ...[]step) error {
-	p := &plan{o: o, inserts: map[*layout][]statement{}, updated: map[rowID]*rowValues{}, inserted: map[*layout][]*step{}}
+	p := &plan{o: o, inserts: map[*layout][]statement{}, updated: map[rowID]*rowValues{}, inserted: map[*layout][]*step{}, repeated: map[rowID]*step{}}
 	var unsure []*step
 	var journal []item
 	for _, steps := range txns {
@@ -177,6 +179,7 @@ func (p *plan) addDelete(s *step) {
 		return
 	}
 	p.checkSpellingBeforeDelete(l)
+	p.checkRepeatedBeforeDelete()
 	if l.existing.spelling == spellingExact || was.asSpelled() {
 		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
 		return
@@ -227,6 +230,7 @@ func (p *plan) addUpdate(row *rowValues) {
 			sets, observed = true, observed || l.traits.constrains(l.columns[i].name)
 		}
 	}
+	p.noteRepeated(row.step, sets)
 	switch earlier := p.updated[row.step.row()]; {
 	case !sets:
 	case observed:
@@ -307,6 +311,9 @@ func (p *plan) send() error {
 			return err
 		}
 		rest = rest[n:]
+	}
+	if err := p.o.checkRepeated(p.repeated); err != nil {
+		return err
 	}
 	if err := p.o.writeItems(p.unobserved); err != nil {
 		return err

@@ -185,15 +185,7 @@ func (l *layout) markReachable(reachable map[*layout]bool) {
 
 // nameReached records those of rows that are gone, or may have lost a reference.
 func (o *orderedSession) nameReached(rows []*step) error {
-	found, err := o.probeWhere(rows, false, func(l *layout) string {
-		terms := []string{fmt.Sprint(!l.traits.resets)}
-		for _, name := range l.traits.nulled {
-			if l.existing.fields[l.existing.fieldOfColumn(name)] {
-				terms = append(terms, quote(name)+" IS NOT NULL")
-			}
-		}
-		return strings.Join(terms, " AND ")
-	})
+	found, err := o.probeWhere(rows, false, (*layout).keepsReferences)
 	if err != nil {
 		return err
 	}
@@ -209,6 +201,17 @@ func (o *orderedSession) nameReached(rows []*step) error {
 		}
 	}
 	return o.nameKeys(reader.NamedCascade, named)
+}
+
+// keepsReferences returns a condition that holds only for rows in which no delete has set a mapped column.
+func (l *layout) keepsReferences() string {
+	terms := []string{fmt.Sprint(!l.traits.resets)}
+	for _, name := range l.traits.nulled {
+		if l.existing.fields[l.existing.fieldOfColumn(name)] {
+			terms = append(terms, quote(name)+" IS NOT NULL")
+		}
+	}
+	return strings.Join(terms, " AND ")
 }
 
 // mayRefer reports whether the row of a step may have a reference that a delete sets.

@@ -59,24 +59,17 @@ type namedState struct {
 	written bool
 }
 
-// stepNamed continues the pass. It returns the last round that is covered, and the differences. away is why the database
-// cannot be read, or nil. A wait then ends as after any other failure, if the sink may have named keys.
-func (o *ownedTables) stepNamed(ctx context.Context, db *database, asked uint64, away error) (done uint64, differences []string) {
+// stepNamed continues the pass. It returns the last round that is covered, and the differences.
+func (o *ownedTables) stepNamed(ctx context.Context, db *database, asked uint64) (done uint64, differences []string) {
 	x := &o.named
 	namer, ok := db.Source.(source.KeyNamer)
 	if !ok {
 		return asked, nil
 	}
-	if away != nil && (x.done == asked || !slices.ContainsFunc(o.tables, func(t *ownedTable) bool { return t.cascaded(ctx) })) {
-		return asked, x.differences
-	}
 	if x.after.Space == "" {
 		x.round, x.found = asked, namedFindings{map[string]string{}, map[string]string{}, map[string]string{}}
 	}
-	complete, err := false, away
-	if away == nil {
-		complete, err = o.continuePass(ctx, namer)
-	}
+	complete, err := o.continuePass(ctx, namer)
 	switch {
 	case err == nil && !complete:
 		wake.Signal(o.wake)

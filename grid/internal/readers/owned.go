@@ -164,11 +164,9 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 	if done = asked; away != nil && !o.away {
 		done = 0 // one broken connection does not end a wait
 	}
-	if o.away && away == nil {
-		o.named.busySince = time.Time{} // the outage does not count against keys that are busy now
+	if o.away = away != nil; !o.away {
+		asked, differences = o.stepNamed(ctx, db, asked) // the rereaders' round comes after its changes
 	}
-	o.away = away != nil
-	asked, differences = o.stepNamed(ctx, db, asked, away) // the rereaders' round comes after its changes
 	for _, t := range o.tables {
 		var version string
 		if away == nil {

@@ -53,15 +53,6 @@ func (t *ownedTable) hasRules() bool {
 	return err == nil && private.Space.ColumnRules(&def.Source).List() != nil
 }
 
-// cascaded reports whether cascades may reach the table. A host that has not seen the database yet asks the stored record.
-func (t *ownedTable) cascaded(ctx context.Context) bool {
-	if t.record != nil {
-		return t.record.Table.Cascaded
-	}
-	record, _, err := t.readRecord(ctx)
-	return err != nil || record != nil && record.Table.Cascaded
-}
-
 // step compares the table with its record, unless version is empty because the database is away. It then updates the
 // space's rules, and the rereader's plan. The report is that of the rereader, from before.
 func (t *ownedTable) step(ctx context.Context, version string, round uint64) (report rereadReport, err error) {
@@ -108,8 +99,7 @@ func (t *ownedTable) compare(ctx context.Context) error {
 		return databaseError{err}
 	}
 	if t.record == nil {
-		t.record, t.stored, err = t.readRecord(ctx)
-		if err != nil {
+		if err := t.recall(ctx); err != nil {
 			return err
 		}
 	}
@@ -284,26 +274,27 @@ func (t *ownedTable) recordKey(id space.ID) []byte {
 	return fmt.Appendf(nil, "%s%d/%s/%d", newPositions(len(t.router.State().Table))[0].tag, t.reader.Number, kindColumns, id)
 }
 
-// readRecord returns the stored record, or nil if there is none, and the version of its entry.
-func (t *ownedTable) readRecord(ctx context.Context) (record *columnsRecord, stored space.Seq, err error) {
+// recall reads the stored record, if there is one.
+func (t *ownedTable) recall(ctx context.Context) error {
 	def, err := t.definition()
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
 	entries, err := readEntries(ctx, t.router, def.Source.State, [][]byte{t.recordKey(def.ID)})
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
-	stored = entries[0].Version
-	if stored == 0 || private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) { // the latter is from an earlier time with this reader
-		return nil, stored, nil
+	t.stored = entries[0].Version
+	if t.stored == 0 || private.Space.ColumnRules(&def.Source) == (columnrule.Table{}) { // the latter is from an earlier time with this reader
+		return nil
 	}
 	text, _, _ := msgp.ReadString(field(entries[0].Value, "record"))
-	record = new(columnsRecord)
+	record := new(columnsRecord)
 	if err := json.Unmarshal(text, record); err != nil {
-		return nil, 0, fmt.Errorf("the record of the columns of space %s: %w", def.Name, err)
+		return fmt.Errorf("the record of the columns of space %s: %w", def.Name, err)
 	}
-	return record, stored, nil
+	t.record = record
+	return nil
 }
 
 // store replaces the record by compare-and-set, which fences other hosts. After an error the record is read anew.

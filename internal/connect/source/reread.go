@@ -48,9 +48,7 @@ type OwnedTable struct {
 	// Storage changes when the rows are rewritten.
 	Storage string `json:"storage"`
 	// Triggers says that writing a row may change any of its columns.
-	Triggers bool `json:"triggers,omitempty"`
-	// Cascaded says that the delete of a row may change or delete rows of this table, through a foreign key.
-	Cascaded bool          `json:"cascaded,omitempty"`
+	Triggers bool          `json:"triggers,omitempty"`
 	Columns  []OwnedColumn `json:"columns"`
 	// Missing names the columns that the settings list, and the table lacks.
 	Missing []string `json:"missing,omitempty"`

@@ -1,0 +1,61 @@
+package postgres
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// A write of the value that an entry has needs no statement. But an earlier delete may have cascaded to the row, as when a
+// client replaces a parent and then writes its children again. The entry would follow that cascade, and the write be lost.
+
+// errReferenceCleared refuses a repeated write whose row has lost a reference.
+var errReferenceCleared = &fault{"", "the row has lost a reference that this write repeats: a cascade or another client has cleared it " +
+	"(replay the letter to set it again, or drop the letter)"}
+
+// noteRepeated records an update that sets no column, if cascades reach its table. With a lease it is taken for a renewal.
+// An update that sets columns replaces the record of its row, since it may change the references.
+func (p *plan) noteRepeated(s *step, sets bool) {
+	l := s.layout
+	if !l.existing.ofReader || !l.traits.acted() || l.traits.policies || s.kind != stepUpdate {
+		return
+	}
+	if !sets && s.change.Op == space.Updated && s.change.Deadline == 0 && !s.unmapped || sets && p.repeated[s.row()] != nil {
+		p.repeated[s.row()] = s
+	}
+}
+
+// checkRepeatedBeforeDelete checks the repeated writes so far, whose rows a later delete may rightly change.
+func (p *plan) checkRepeatedBeforeDelete() {
+	if repeated := p.repeated; len(repeated) > 0 {
+		p.repeated = map[rowID]*step{}
+		p.barrier(statement{call: func() error { return p.o.checkRepeated(repeated) }})
+	}
+}
+
+// checkRepeated refuses a write whose row is gone, or has lost a reference that its entry has.
+func (o *orderedSession) checkRepeated(repeated map[rowID]*step) error {
+	steps := slices.Collect(maps.Values(repeated))
+	found, err := o.probeWhere(steps, false, (*layout).keepsReferences)
+	if err != nil {
+		return err
+	}
+	for _, s := range steps {
+		is := found[s.row()]
+		if !is.exists {
+			return &stepError{s, 1, errNoRow}
+		}
+		if !is.outside || !s.mayRefer() {
+			continue
+		}
+		lost, err := o.referencesDiffer(s)
+		if err != nil {
+			return err
+		}
+		if lost {
+			return &stepError{s, 1, errReferenceCleared}
+		}
+	}
+	return nil
+}
