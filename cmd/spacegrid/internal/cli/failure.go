@@ -145,12 +145,13 @@ func withoutRepeats(message string) string {
 	return message
 }
 
-// Printable keeps control characters of foreign data, except tabs, off the terminal.
+// Printable keeps control characters of foreign data, except tabs, off the terminal. The lines of an error that
+// lists several causes are joined.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\t' && isControl(r) {
 			return '\ufffd'
 		}
 		return r
-	}, s)
+	}, strings.ReplaceAll(s, "\n\t", " "))
 }
