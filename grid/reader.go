@@ -126,7 +126,8 @@ func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.r
 // had committed before the call, including changes of columns. In the tables that the grid owns, that is what the
 // database has computed for the rows that the sink had written; call FlushSink first to cover all writes. If they are followed,
 // it is also what other writers have changed, and the transactions that were rejected have become jobs. Entries that cannot
-// become equal to their rows do not hold it up: ReaderStatus.Differences lists them afterwards.
+// become equal to their rows do not hold it up: ReaderStatus.Differences lists them afterwards. If no table is followed, the
+// same goes for a database that has been away for two seconds.
 //
 // It also waits while the reader is failing. If ctx ends first, the error says what the reader is doing. It returns
 // ErrNotFound if there is no such reader.

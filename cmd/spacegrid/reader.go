@@ -157,7 +157,8 @@ unless --timeout is given.
 
 For tables that the grid owns, run pump flush first. The entries then have the defaults, the
 generated columns and what triggers have set, and rejected transactions have become jobs.
-The exit status is 5 if entries are known to differ from their rows.`,
+The exit status is 5 if entries are known to differ from their rows, or cannot be compared
+because the database is away.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error { return a.waitUntilEqual(c, args[0]) },
 	}
@@ -262,7 +263,7 @@ func (a *app) waitForReader(c *cobra.Command, name string) (equal bool, err erro
 	if equal = len(all[0].Differences) == 0; equal {
 		a.Notef("reader %s is up to date", name)
 	} else {
-		a.Notef("reader %s has caught up as far as it can, and entries differ from their rows", name)
+		a.Notef("reader %s has caught up as far as it can, and entries differ from their rows or cannot be compared with them", name)
 	}
 	for _, line := range readerAdvice(&all[0]) {
 		a.Notef("warning: %s", cli.Printable(line))

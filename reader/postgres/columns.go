@@ -50,6 +50,9 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
+			if connectFailed(err) || sessionEnded(err) {
+				return nil, err
+			}
 			if err != nil {
 				layouts[i].Warnings = strings.Split(err.Error(), "\n")
 				continue

@@ -19,6 +19,15 @@ var _ source.Constrainer = (*database)(nil)
 func (db *database) Constraints(ctx context.Context, known string) (all []source.TableConstraints, version string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+	err = db.retryRead(ctx, func() (err error) {
+		all, version, err = db.changedConstraints(ctx, known)
+		return err
+	})
+	return all, version, err
+}
+
+// changedConstraints returns no constraints if their version is the known one.
+func (db *database) changedConstraints(ctx context.Context, known string) (all []source.TableConstraints, version string, err error) {
 	// The version is read first, so a change in between only causes one more reading.
 	if err := db.pool.QueryRow(ctx, constraintsVersionQuery, quotedNames(db.config.Tables)).Scan(&version); err != nil {
 		return nil, "", fmt.Errorf("read the catalog: %w", err)

@@ -74,11 +74,7 @@ func (db *database) OwnedVersions(ctx context.Context) ([]string, error) {
 			names = append(names, t.quoted)
 		}
 	}
-	var owned []string
-	rows, err := db.pool.Query(ctx, ownedVersionsQuery, names)
-	if err == nil {
-		owned, err = pgx.CollectRows(rows, pgx.RowTo[string])
-	}
+	owned, err := queryAll(ctx, db, pgx.RowTo[string], ownedVersionsQuery, names)
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}

@@ -21,9 +21,14 @@ func (db *database) retryRead(ctx context.Context, read func() error) error {
 	return read()
 }
 
+func connectFailed(err error) bool {
+	_, failed := errors.AsType[*pgconn.ConnectError](err)
+	return failed
+}
+
 // sessionEnded reports whether an error is that of a connection which was established, and has broken.
 func sessionEnded(err error) bool {
-	if _, connecting := errors.AsType[*pgconn.ConnectError](err); connecting {
+	if connectFailed(err) {
 		return false
 	}
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {

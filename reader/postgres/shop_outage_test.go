@@ -103,9 +103,9 @@ func TestLookUpAfterLostConnections(t *testing.T) {
 	}
 }
 
-// While the database is away, the host cannot tell what cascades have reached. A wait for the reader then ends with a
-// difference, also after a restart of the grid. It has none if no cascade leads to the tables.
-func TestWaitForCascadesDuringAnOutage(t *testing.T) {
+// While the database is away, the host cannot tell what migrations and cascades have done. A wait for the reader then ends with
+// a difference, also after a restart of the grid.
+func TestWaitDuringAnOutage(t *testing.T) {
 	var own postgrestest.Shared
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server, config := own.Server(t), grid.Config{Dir: t.TempDir()}
@@ -115,26 +115,24 @@ func TestWaitForCascadesDuringAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := newWritten(t, g, server.NewDatabase(t), `CREATE TABLE parents (id int PRIMARY KEY); INSERT INTO parents VALUES (1);
-		CREATE TABLE t (id int PRIMARY KEY, parent int); INSERT INTO t VALUES (1, 1)`, "{table: parents, owner: grid}, {table: t, owner: grid}")
+		CREATE TABLE t (id int PRIMARY KEY, n int, parent int); INSERT INTO t VALUES (1, 1, 1)`, "{table: parents, owner: grid}, {table: t, owner: grid}")
 	t.Cleanup(func() { o.must(o.g.Close()) })
+	o.flush()
+	o.sql("ALTER TABLE t ALTER n TYPE bigint USING n * 100, ADD FOREIGN KEY (parent) REFERENCES parents ON DELETE SET NULL")
 	o.must(server.Stop())
-	if known := o.wait(); known != "" {
-		t.Errorf("without a cascade: %s", known)
-	}
+	o.mentions(o.wait(), "the database cannot be read")
 	o.must(server.Restart())
-	o.sql("ALTER TABLE t ADD FOREIGN KEY (parent) REFERENCES parents ON DELETE SET NULL")
 	o.settle()
+	o.wantEntry("1", `{"id":1,"n":100,"parent":1}`)
 
 	o.commit("parents 1")
 	o.flush()
 	o.must(server.Stop())
-	o.mentions(o.wait(), "may lack what cascades")
 	o.must(g.Close())
 	o.g, err = grid.Open(t.Context(), config)
 	o.must(err)
-	o.mentions(o.wait(), "may lack what cascades")
-
+	o.mentions(o.wait(), "the database cannot be read")
 	o.must(server.Restart())
 	o.settle()
-	o.wantEntry("1", `{"id":1,"parent":null}`)
+	o.wantEntry("1", `{"id":1,"n":100,"parent":null}`)
 }

@@ -41,7 +41,7 @@ type ownedTables struct {
 	rereading   sync.WaitGroup
 	named       namedPass
 	constraints constraintFollower
-	away        bool // the last look at the catalog has failed
+	outage      outage
 }
 
 // refreshRequest asks the host to read columns of a table again.
@@ -158,14 +158,13 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 	if o.tables == nil {
 		o.tables = o.newTables(db, from)
 	}
-	limited, cancel := context.WithTimeout(ctx, probeTimeout)
-	versions, away := from.OwnedVersions(limited)
-	cancel()
-	if done = asked; away != nil && !o.away {
-		done = 0 // one broken connection does not end a wait
-	}
-	if o.away = away != nil; !o.away {
+	awaited := asked > o.progress.rounds().Done
+	versions, away := o.readCatalog(ctx, db, from, awaited)
+	done, differences = o.outage.note(away, asked, awaited, time.Now())
+	if away == nil {
 		asked, differences = o.stepNamed(ctx, db, asked) // the rereaders' round comes after its changes
+	} else {
+		differences = append(differences, o.named.differences...)
 	}
 	for _, t := range o.tables {
 		var version string
@@ -180,12 +179,10 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 		case err != nil:
 			o.log.Debug("a space does not follow its table yet", "table", db.tables[t.index].Name, "err", err)
 			report.round = 0
-		case away != nil && t.record == nil && t.hasRules():
-			report.differences = append(report.differences, fmt.Sprintf("the entries of table %s may lack what the database has computed: %v", db.tables[t.index].Name, away))
 		}
 		done, differences = min(done, report.round), append(differences, report.differences...)
 	}
-	if !o.away {
+	if away == nil {
 		o.followConstraints(ctx, db)
 	}
 	if db.shares() {
@@ -198,6 +195,20 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 		}
 	}
 	return done, differences
+}
+
+// readCatalog returns the versions of the tables. For a wait it also reads their layouts, so that the status shows a migration
+// before the round is done.
+func (o *ownedTables) readCatalog(ctx context.Context, db *database, from source.Rereader, awaited bool) ([]string, error) {
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	versions, err := from.OwnedVersions(limited)
+	if err != nil || !awaited {
+		return versions, err
+	}
+	seen, err := readLayouts(ctx, db)
+	o.progress.observe(seen, false)
+	return versions, err
 }
 
 func (o *ownedTables) newTables(db *database, from source.Rereader) (tables []*ownedTable) {

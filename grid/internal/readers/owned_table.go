@@ -48,11 +48,6 @@ func (t *ownedTable) definition() (*space.Definition, error) {
 	return def, nil
 }
 
-func (t *ownedTable) hasRules() bool {
-	def, err := t.definition()
-	return err == nil && private.Space.ColumnRules(&def.Source).List() != nil
-}
-
 // step compares the table with its record, unless version is empty because the database is away. It then updates the
 // space's rules, and the rereader's plan. The report is that of the rereader, from before.
 func (t *ownedTable) step(ctx context.Context, version string, round uint64) (report rereadReport, err error) {

@@ -86,13 +86,13 @@ func (p *progress) outdated() bool {
 	return p.settledLocked() && p.seen.differ(&p.adopted)
 }
 
-// observe records layouts, unless later ones are known. With adopt, they are those of the current attempt.
+// observe records layouts, unless later ones are known or their read has failed. With adopt, they are those of the current attempt.
 func (p *progress) observe(o observedLayouts, adopt bool) {
 	p.update(func(*overview.Reader) {
 		if adopt {
 			p.adopted, p.migrateIssue = o, ""
 		}
-		if !o.began.Before(p.seen.began) {
+		if o.layouts != nil && !o.began.Before(p.seen.began) {
 			p.seen = o
 		}
 	})

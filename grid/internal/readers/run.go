@@ -118,8 +118,10 @@ func (r *run) probe(ctx context.Context) {
 		log, err := db.Log(ctx)
 		r.progress.measured(log, err, time.Now())
 	}
-	if seen, err := readLayouts(ctx, db); err == nil { // whatever needs the database reports that it is away
-		r.progress.observe(seen, false)
+	seen, err := readLayouts(ctx, db)
+	r.progress.observe(seen, false)
+	if err != nil && db.followed() {
+		r.progress.measured(source.Log{}, err, time.Now()) // without a head, no wait ends before the layouts are known
 	}
 }
 
