@@ -227,8 +227,8 @@ func (d *directAccess) Do(id space.PartitionID, ops []space.Op, results []space.
 		if ordered.Has(ops[i].Space) {
 			return false // only the regular path gives it a commit stamp
 		}
-		if ops[i].Kind == space.KindFields && d.lead.lacksFields(state, p.Hosted, ops[i].Space) {
-			return false // the regular path waits for them
+		if ops[i].Kind == space.KindFields && d.lead.lacksAlteration(state, p.Hosted, ops[i].Space) {
+			return false // the regular path waits for it
 		}
 		if state.PartitionOf(ops[i].Space, ops[i].Key) != id {
 			return false // the regular path's admission check decides, and reports why

@@ -16,7 +16,7 @@ const (
 	// definitionWait is how long a command for an unknown space waits for the definition to reach this
 	// member.
 	definitionWait = time.Second
-	// alteredPoll is the pause between two looks at a partition that lacks the altered fields of a space.
+	// alteredPoll is the pause between two looks at a partition that lacks an alteration of a space.
 	alteredPoll = time.Millisecond
 	// defineBatchSpaces ends a batch of partitions once it has compared that many definitions. Requests run between
 	// batches, and the proposal queue has room for them.
@@ -170,7 +170,7 @@ func (h *groupReplica) ensureDefined(ctx context.Context, l *leadership, p *grou
 	}
 }
 
-// ensureAllDefined calls ensureDefined and awaitAlteredFields for every space that ops use.
+// ensureAllDefined calls ensureDefined and awaitAlteration for every space that ops use.
 func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *group.Hosted, ops []space.Op) error {
 	last := space.ID(0)
 	for i := range ops {
@@ -178,17 +178,18 @@ func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *g
 			if err := h.ensureDefined(ctx, l, p, id); err != nil {
 				return err
 			}
-			h.awaitAlteredFields(ctx, l, p, id)
+			h.awaitAlteration(ctx, l, p, id)
 			last = id
 		}
 	}
 	return nil
 }
 
-// awaitAlteredFields blocks until the leaderLoop has given a partition the declared fields of a space, for at most
-// definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label.
-func (h *groupReplica) awaitAlteredFields(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) {
-	lags := func() bool { return l.lacksFields(h.Control.State(), p, id) }
+// awaitAlteration blocks until the leaderLoop has given a partition the declared fields and the reader of a space, for at most
+// definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label,
+// or accept a write to a space that its new reader has yet to load.
+func (h *groupReplica) awaitAlteration(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) {
+	lags := func() bool { return l.lacksAlteration(h.Control.State(), p, id) }
 	if !lags() {
 		return
 	}
@@ -199,12 +200,12 @@ func (h *groupReplica) awaitAlteredFields(ctx context.Context, l *leadership, p 
 	}
 }
 
-// lacksFields reports whether a partition has a space with other declared fields than the control state.
-func (l *leadership) lacksFields(s *State, p *group.Hosted, id space.ID) bool {
+// lacksAlteration reports whether a partition has a space with other declared fields or another reader than the control state.
+func (l *leadership) lacksAlteration(s *State, p *group.Hosted, id space.ID) bool {
 	if c := l.configured.Load(); c != nil && sameList(c.spaces, s.Spaces) {
 		return false
 	}
 	want, exists := s.SpaceByID(id)
 	has := p.Definition(id)
-	return exists && has != nil && !slices.Equal(has.Fields, want.Fields)
+	return exists && has != nil && (has.Source.Number != want.Source.Number || !slices.Equal(has.Fields, want.Fields))
 }

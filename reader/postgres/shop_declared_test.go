@@ -2,12 +2,17 @@ package postgres_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/apply"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
@@ -49,6 +54,34 @@ func TestDeclaredReader(t *testing.T) {
 		if got, err := notes.Read(s.bounded(), 1); err != nil || got.Text != "row" {
 			t.Errorf("%+v, %v", got, err)
 		}
+	}
+}
+
+// A space that is in use answers "loading" to the first request after its reader is declared, although its partitions learn of
+// that after the control state. A write waits for them even without the declaration's own wait.
+func TestSpaceIsLoadingAsSoonAsItIsDeclared(t *testing.T) {
+	s := newShop(t, "CREATE TABLE unused ()")
+	w := &apply.Watcher{Path: filepath.Join(t.TempDir(), "grid.yaml"), Grid: s.g, Log: slog.New(slog.DiscardHandler)}
+	for i := range 40 {
+		name := "notes" + strconv.Itoa(i)
+		notes := spaceOf[note](s, name)
+		_, err := notes.Read(s.bounded(), i) // its partition has the space from here on
+		if !errors.Is(err, grid.ErrNotFound) {
+			t.Fatal(err)
+		}
+		if i%2 == 0 {
+			s.must(os.WriteFile(w.Path, fmt.Appendf(nil, "readers:\n  %s:\n    config: {dsn: 'env:SHOP_DSN', tables: [{table: %[1]s}]}\n", name), 0o600))
+			w.Declare(s.bounded())
+			_, err = notes.Read(s.bounded(), i)
+		} else {
+			_, err = engine.Router(s.g).Control(s.bounded(), &cluster.AddReader{Name: name, Kind: source.KindDeclared, Config: name})
+			s.must(err)
+			_, err = notes.Write(s.bounded(), note{ID: i})
+		}
+		if !errors.Is(err, grid.ErrLoading) {
+			t.Errorf("%s: %v", name, err)
+		}
+		s.must(s.g.RemoveReader(s.bounded(), name, true))
 	}
 }
 

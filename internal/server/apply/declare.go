@@ -44,15 +44,49 @@ func declareReaders(ctx context.Context, g *grid.Grid, f *File) error {
 		if slices.ContainsFunc(router.State().Readers, func(r cluster.Reader) bool { return r.Name == s.Key && !engine.Cluster.IsDeclared(&r) }) {
 			continue
 		}
+		before := router.State()
 		names, err := s.emptySpaces(ctx, router)
 		if err == nil && len(names) > 0 {
 			_, err = router.Control(ctx, &cluster.AddReader{Name: s.Key, Kind: source.KindDeclared, Config: strings.Join(names, ",")})
+		}
+		if err == nil {
+			err = awaitLoading(ctx, router, before, names)
 		}
 		if err != nil {
 			return fmt.Errorf("declare reader %s: %w", s.Key, err)
 		}
 	}
 	return nil
+}
+
+// awaitLoading blocks until every partition answers "loading" for those of the named spaces that have got a placeholder since
+// an earlier state. Partitions learn of it after the control state, and would report missing entries until then.
+func awaitLoading(ctx context.Context, router *cluster.Router, before *cluster.State, names []string) error {
+	for _, name := range names {
+		def, existed := before.Space(name)
+		if !existed || def.Source.Number != 0 {
+			continue
+		}
+		for p := 0; p < len(before.Table) && isDeclared(router.State(), def.ID); {
+			page, err := router.Match(ctx, cluster.Linearizable,
+				cluster.Match{Space: def.ID, Partitions: []space.PartitionID{space.PartitionID(p)}, Limit: 1, AllowScan: true, Whole: true})
+			switch {
+			case errors.Is(err, grid.ErrLoading), err == nil && page.Code != space.OK:
+				p++
+			case err != nil:
+				return err
+			case !backoff.Pause(ctx, backoff.Min):
+				return ctx.Err()
+			}
+		}
+	}
+	return nil
+}
+
+// isDeclared reports whether a space belongs to a placeholder.
+func isDeclared(state *cluster.State, id space.ID) bool {
+	def, exists := state.SpaceByID(id)
+	return exists && slices.ContainsFunc(state.Readers, func(r cluster.Reader) bool { return r.Number == def.Source.Number && engine.Cluster.IsDeclared(&r) })
 }
 
 // emptySpaces returns those of the reader's spaces that are absent or empty. One with entries stays in use, and keeps
