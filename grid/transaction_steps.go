@@ -58,11 +58,12 @@ func (s *stepSource) begin(parent *gridSource, number int) {
 // runSteps is a transaction's function that calls f for each step.
 func (s *gridSource) runSteps(f func(tx *Tx) error) error {
 	s.steps = txqueue.NewMergedCommit()
+	s.port.Included = 0
 	step := &stepSource{}
 	for n, writes := 0, 0; n < s.port.Steps && len(s.tx.order)+writes < maxStepOps && s.tx.bytes < maxStepBytes; n++ {
 		s.port.Step = n
 		step.begin(s, n)
-		err := step.tx.thenCheck(f(&step.tx))
+		err := cmp.Or(step.tx.thenCheck(f(&step.tx)), step.tx.broken)
 		s.noteContention(step)
 		switch {
 		case s.tx.conflict != nil:
@@ -76,6 +77,7 @@ func (s *gridSource) runSteps(f func(tx *Tx) error) error {
 			return err
 		}
 		writes += step.added
+		s.port.Included++
 	}
 	return nil
 }

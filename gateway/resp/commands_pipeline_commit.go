@@ -11,8 +11,8 @@ import (
 // between them, run in order as the steps of one transaction of the grid: see hosting.PortTxn. Each has an overlay of
 // its own on the writes of those before it, and so has its own limits, reply, labels and messages.
 //
-//   - If one fails as a whole, those before it commit. It then is the first of the next attempt, and if it fails there
-//     too, it runs alone. So every such error comes from the ordinary route.
+//   - If one fails as a whole or breaks a constraint, those before it commit. It then is the first of the next attempt, and
+//     if it fails there too, it runs alone. So every such error comes from the ordinary route.
 //   - One that blocked clients come before ends the shared commit too: see commands_block_order.go.
 //   - After a conflict all run again.
 //   - If the commit is refused, nothing has taken effect, and all run one by one.
@@ -60,8 +60,8 @@ func (cs *connState) shareCommit(pipeline []Command) (answered, apart int) {
 	return 0, apart
 }
 
-// commitShared runs and commits the first or all of txns. It returns the replies of those that have run in the last
-// attempt, also with an error.
+// commitShared runs and commits the first or all of txns. It returns the replies of those that the last attempt has
+// included in its commit, also with an error.
 func (cs *connState) commitShared(txns []pipelinedTxn) (replies []*txnReplies, err error) {
 	var all []Command
 	for _, t := range txns {
@@ -87,7 +87,7 @@ func (cs *connState) commitShared(txns []pipelinedTxn) (replies []*txnReplies, e
 		}
 		return nil
 	})
-	return replies, err
+	return replies[:port.Included], err
 }
 
 // replyShared answers and counts the commands of a transaction, as dispatch would have. err is that of the commit.

@@ -37,9 +37,12 @@ type PortTxn struct {
 
 	// Steps, if not 0, makes it a sequence of up to that many transactions that share one commit. Each attempt
 	// calls the function once for each, with its number in Step, on the writes of those before it. The sequence
-	// ends early if the commit is full, or before a later step that returns an error, whose writes are discarded.
+	// ends early if the commit is full, or before a later step that fails, whose writes are discarded.
 	// An error of the first step is that of the whole. It needs space.LevelStructures.
 	Steps, Step int
+	// Included counts the steps that are part of the last attempt's commit. A step whose function has returned nil
+	// can still fail, because its constraints are checked afterwards. So only this says which steps have taken effect.
+	Included int
 
 	// On a leader, Receivers counts the subscribers of a channel.
 	Receivers func(to pubsub.Topic) (int, error)
