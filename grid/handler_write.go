@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/checked"
@@ -15,9 +16,9 @@ import (
 
 // writeHandler is the member's side of package checked: it runs the operations of a command in a transaction, so that the
 // constraints are checked, and responds with the reply that a partition would give.
-type writeHandler struct{ state func() *cluster.State }
+type writeHandler struct{ router *cluster.Router }
 
-func (h writeHandler) Serve(_ context.Context, txn *Txn, request []byte) ([]byte, error) {
+func (h writeHandler) Serve(ctx context.Context, txn *Txn, request []byte) ([]byte, error) {
 	var c space.Command
 	if err := space.DecodeCommand(&c, request); err != nil {
 		return nil, err
@@ -25,6 +26,13 @@ func (h writeHandler) Serve(_ context.Context, txn *Txn, request []byte) ([]byte
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	// The caller may have created a space a moment ago, and nothing retries a call that its handler has failed.
+	if last := h.router.State().LastSpace; slices.ContainsFunc(c.Ops, func(o space.Op) bool { return o.Space > last }) {
+		if err := h.router.Agree(ctx); err != nil {
+			return nil, err
+		}
+	}
+
 	tx := txn.Tx
 	reply, failed, err := h.run(tx, &c)
 	if err != nil {
@@ -77,7 +85,7 @@ func blamed(ops []space.Op, err error) int {
 }
 
 func (h writeHandler) apply(tx *Tx, o *space.Op) (space.Result, error) {
-	def, known := h.state().SpaceByID(o.Space)
+	def, known := h.router.State().SpaceByID(o.Space)
 	if !known {
 		return space.Result{}, fmt.Errorf("%w: this member has not heard of space %d", ErrUnavailable, o.Space)
 	}
