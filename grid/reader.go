@@ -21,8 +21,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
-// readerStatusTimeout is how long Readers waits for one member.
-const readerStatusTimeout = 3 * time.Second
+const (
+	// readerStatusTimeout is how long Readers waits for one member.
+	readerStatusTimeout = 3 * time.Second
+	// readerPartitionsTimeout is how long AddReader and AlterReader wait for the partitions.
+	readerPartitionsTimeout = 30 * time.Second
+)
 
 type (
 	// ReaderKind is a kind of database that readers take rows from: see Config.Readers. Package
@@ -46,7 +50,9 @@ var (
 // AddReader defines a reader, which fills spaces from the tables of a database. config holds the
 // settings for the kind. A member first checks the database, its own memory, and that the spaces are
 // empty or absent; if that fails, AddReader returns ErrInvalid and nothing is created. It returns before
-// the tables are loaded. Adding a reader again with the same settings is not an error.
+// the tables are loaded, but only when every partition refuses writes to their spaces until then. If a partition
+// has not got that far when ctx ends, or after 30 seconds, the error matches ErrIndeterminate, and the reader exists.
+// Adding a reader again with the same settings is not an error, and waits for the partitions again.
 func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 	if err := cmp.Or(g.needLevel(ctx, space.LevelOrigins, "a reader"), g.router.Agree(ctx)); err != nil {
 		return err
@@ -57,8 +63,10 @@ func (g *Grid) AddReader(ctx context.Context, name, kind, config string) error {
 			return err
 		}
 	}
-	_, err := g.router.Control(ctx, add)
-	return handle.AsRefusal(err)
+	if _, err := g.router.Control(ctx, add); err != nil {
+		return handle.AsRefusal(err)
+	}
+	return g.awaitReaderPartitions(ctx, name)
 }
 
 // CheckReader makes the checks of AddReader, or of AlterReader if the reader exists, and changes nothing.
@@ -114,8 +122,43 @@ func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool)
 		}
 	}
 	alter.Before = checked.Before
-	_, err = g.router.Control(ctx, alter)
-	return handle.AsRefusal(err)
+	if _, err := g.router.Control(ctx, alter); err != nil {
+		return handle.AsRefusal(err)
+	}
+	return g.awaitReaderPartitions(ctx, name)
+}
+
+// awaitReaderPartitions blocks until a member has seen every partition tie the spaces of a reader to it. It asks the
+// members in turn, since one may be cut off from a leader.
+func (g *Grid) awaitReaderPartitions(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, readerPartitionsTimeout)
+	defer cancel()
+	for {
+		lags := false
+		for _, m := range g.Members() {
+			if m.State == cluster.Lost {
+				continue
+			}
+			asking, endAsking := context.WithTimeout(ctx, readerStatusTimeout)
+			err := g.askMember(asking, m.ID, &readers.Request{Do: readers.DoAwait, Reader: name}, new(struct{}))
+			endAsking()
+			switch {
+			case err == nil:
+				return nil
+			case errors.Is(err, ErrNotFound), errors.Is(err, ErrDenied):
+				// A member of an earlier release lacks the request, and takes it for one about a sink without a name.
+			default:
+				lags = true
+			}
+		}
+		if !lags {
+			return nil
+		}
+		if !backoff.Pause(ctx, operateRetryInterval) {
+			return fmt.Errorf("%w: reader %s has its settings, but some partitions have not confirmed that, and may accept writes "+
+				"that do not reach its tables; see spacegrid doctor, and repeat this before anything writes to its spaces", ErrIndeterminate, name)
+		}
+	}
 }
 
 // Readers returns the status of every reader, in the order in which they were added. It asks all

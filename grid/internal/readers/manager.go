@@ -24,6 +24,7 @@ import (
 
 // The verbs of a Request.
 const (
+	DoAwait  = "reader-await"  // answers once every partition has tied the reader's spaces to it
 	DoCheck  = "reader-check"  // answers with a Checked
 	DoStatus = "reader-status" // answers with this member's part of each status, as overview.ReaderReports
 	DoVerify = "reader-verify" // answers with a Comparison for each table
@@ -323,6 +324,8 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return marshal(m.nextIDs(ctx, request))
 	case DoStatus:
 		return json.Marshal(overview.ReaderReports(m.freshStatuses(ctx, q.Reader)))
+	case DoAwait:
+		return marshal(struct{}{}, m.awaitPartitions(access.With(ctx, nil), q.Reader))
 	case DoCheck:
 		return marshal(m.check(ctx, &q))
 	case DoVerify:

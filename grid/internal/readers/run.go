@@ -203,6 +203,9 @@ func (r *run) work(ctx context.Context, db *database) error {
 			return err
 		}
 	}
+	if err := w.checkNewSpaces(ctx); err != nil {
+		return err
+	}
 	if err := r.adoptLayouts(ctx, db, w); err != nil {
 		return err
 	}

@@ -38,6 +38,7 @@ const (
 	kindSnapshot = "snapshot" // in partition 0: the source's state for the last load
 	kindDead     = "dead"
 	kindTable    = "table"   // in partition 0: a tableRecord
+	kindEmpty    = "empty"   // in partition 0: a marker that a space was empty before its first load
 	kindColumns  = "columns" // in partition 0: a columnsRecord, which ownedTable reads and writes
 )
 
@@ -79,13 +80,17 @@ type writer struct {
 		state     []byte
 	}
 	records map[space.ID]*tableRecord
+	checked map[space.ID]bool   // the spaces that have a marker of kindEmpty
 	dead    map[string]space.ID // the keys of dead letters, with the space of the row
 }
 
 // takeOver reads a reader's state, and fences earlier hosts.
 func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, error) {
 	state := r.router.State()
-	w := &writer{router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables, dead: map[string]space.ID{}, records: map[space.ID]*tableRecord{}}
+	w := &writer{
+		router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables,
+		dead: map[string]space.ID{}, records: map[space.ID]*tableRecord{}, checked: map[space.ID]bool{},
+	}
 	for _, t := range tables {
 		def, ok := state.Space(t.Space)
 		if !ok || def.Source.Number != w.reader {
@@ -117,7 +122,7 @@ func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, err
 // released reports whether an alteration has taken a space from the reader.
 func (w *writer) released(id space.ID) bool { return !slices.Contains(w.spaces, id) }
 
-// forgetReleased removes the dead letters and the records of released spaces.
+// forgetReleased removes the dead letters, records and markers of released spaces.
 func (w *writer) forgetReleased(ctx context.Context) error {
 	everywhere := w.partitions(func(*position) bool { return true })
 	for _, id := range slices.Compact(slices.Sorted(maps.Values(w.dead))) {
@@ -131,6 +136,11 @@ func (w *writer) forgetReleased(ctx context.Context) error {
 	for id := range w.records {
 		if w.released(id) {
 			b.add(0, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: w.recordKey(id)})
+		}
+	}
+	for id := range w.checked {
+		if w.released(id) {
+			b.add(0, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: w.emptyMarkerKey(id)})
 		}
 	}
 	_, err := w.commit(ctx, b, unchanged)
@@ -158,6 +168,8 @@ func (w *writer) recall(e *space.Entry) error {
 		state, _, _ := msgp.ReadBytes(field(e.Value, "state"))
 		w.snapshot.load, w.snapshot.state = uintField(e.Value, "load"), slices.Clone(state)
 		w.snapshot.stored, w.snapshot.refreshes = true, uintField(e.Value, "refreshes")
+	case kindEmpty:
+		w.checked[space.ID(uintField(e.Value, "space_id"))] = true
 	case kindTable:
 		record, err := decodeRecord(e.Value)
 		w.records[space.ID(uintField(e.Value, "space_id"))] = record

@@ -23,7 +23,7 @@ var operateRights = map[string]access.Right{
 	"backup":        access.Grant, // it has the hashes of all passwords
 	"recover":       access.Grant, // it can lose acknowledged writes
 	"backed-up":     access.Grant,
-	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate,
+	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate, "reader-await": access.Operate,
 	"reader-resume": access.Operate, "reader-reload": access.Operate, "reader-prune": access.Operate,
 	"backup-add":    access.Grant, // it sends all data and the hashes of all passwords elsewhere
 	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
