@@ -13,6 +13,8 @@ LINT     := $(ROOMY) $(GO) tool -modfile=tools/go.mod golangci-lint
 COMMAND  := $(GO) run ./cmd/spacegrid
 # This fills the build cache, and links nothing.
 COMPILE  := $(ROOMY) $(GO) list -export -f '{{""}}'
+# Tests wait for about half of their time, so each core gets two packages.
+TEST     := $(GO) test -p $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 
 FUZZTIME   ?= 10s# for each fuzz target
 FUZZBUDGET ?= 150# seconds for all of them; targets get less when there are many
@@ -25,7 +27,7 @@ DRY_RUN := $(if $(findstring n,$(firstword -$(MAKEFLAGS))),-n)
 BEGAN   := $(shell date +%s)
 
 .DEFAULT_GOAL := help
-.PHONY: help build bin/spacegrid bin/runner install test test-build affected long kafka-jars proof race race-smoke race-build fuzz lint fmt format vet verify rules readme site demo bench ci clean
+.PHONY: help build bin/spacegrid bin/runner install check test test-build quick slow-tests stress affected long kafka-jars proof race race-smoke race-slow race-build fuzz lint lint-changed fmt format vet verify rules readme site demo bench ci clean
 
 help: bin/runner ## list the tasks and the suites
 	@awk -F ':.*## ' '/^[a-z\/-]+:.*## / { printf "  %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -46,13 +48,41 @@ install: ## put spacegrid into GOBIN
 	$(GO) install -ldflags "-s -X 'main.cloneDir=$(CURDIR)'" ./cmd/spacegrid
 
 # The tests that start the command share one link of it.
-test proof race race-smoke: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegrid
+check test quick slow-tests stress proof race race-smoke race-slow: export SPACEGRID_LAB_BINARY = $(CURDIR)/bin/spacegrid
+
+# What is cheap and certain, the cheapest first. The tests of the pages are named, because their packages have slow ones too.
+check: fmt ## check the format, the import rules, the released API, the generated pages, the links and the changed code
+	$(TEST) ./internal/proof/lint ./internal/proof/runner/suite ./internal/proof/runner/slow
+	$(TEST) -tags proof -run '^TestEveryBugApplies$$' ./internal/proof/chaos/bugs
+	@$(MAKE) --no-print-directory bin/spacegrid
+	@$(COMPILE) -test $(PAGE_PACKAGES)
+	$(TEST) ./internal/proof/surface ./internal/proof/weight ./internal/status/monitoring
+	$(TEST) -run '^Test($(PAGE_TESTS))$$' $(PAGE_PACKAGES)
+	@$(MAKE) --no-print-directory lint-changed
+
+PAGE_PACKAGES := ./cmd/spacegrid ./docs/examples ./gateway/resp ./gateway/web
+PAGE_TESTS    := Reference|RoutesPage|PageListsTheCommands|GoOnPagesIsCompiled|LinksLeadSomewhere|IndexListsEveryPage|EveryRouteAndConstraintIsListed
 
 test-build: bin/spacegrid
 	@$(COMPILE) -test ./...
 
 test: test-build ## run the tests, except the slow suites
-	$(GO) test ./...
+	$(TEST) ./...
+
+# Each list has a directory and a test on a line. The patterns have only the names.
+SLOW_LIST  := internal/proof/runner/slow/slow.txt
+RACED_LIST := internal/proof/runner/slow/raced.txt
+SLOW_TESTS    = $$(awk '!/^\#/ { print $$2 }' $(SLOW_LIST) | paste -sd '|')
+UNRACED_TESTS = $$(awk 'NR == FNR { raced[$$2]; next } !/^\#/ && !($$2 in raced) { print $$2 }' $(RACED_LIST) $(SLOW_LIST) | paste -sd '|')
+
+quick: test-build ## run the tests that take less than half a second each
+	@$(TEST) -skip "^($(SLOW_TESTS))$$" ./...
+
+slow-tests: test-build bin/runner ## time every test, and rewrite the list of the slow ones
+	$(GO) test -json -count=1 -parallel 1 ./... | bin/runner slow-tests $(SLOW_LIST)
+
+stress: bin/spacegrid ## run the tests that differ from SINCE (default HEAD) ten times on busy cores, and once under the race detector
+	@scripts/stress $(SINCE)
 
 affected: bin/runner ## run the tests whose inputs differ from SINCE (default HEAD); TAGS=proof adds the slow ones
 	+@exec bin/runner affected $(DRY_RUN)
@@ -67,7 +97,7 @@ PROOF_TESTS = $$($(PROOF_FILES) | xargs grep -hoE '^func (Test|Fuzz|Example)[[:a
 
 proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 	@$(COMPILE) -test -tags proof $(PROOF_PACKAGES)
-	@$(GO) test -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
+	@$(TEST) -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
 
 # These packages test and measure the product, and are no part of it. The tests of the command and of the
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
@@ -83,16 +113,22 @@ UNRACED := /(lint|surface|released|weight|check|bugs|fault|lab|pumpfaults|transa
 # little coverage: the detector checks happens-before relations, not timing. Its tests run one at a
 # time, because several clusters on that processor would miss their heartbeats.
 # The detector makes tests ten times slower, so with -short a sweep or a property runs fewer cases.
-RACING   = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -tags proof -short -timeout 30m -cpu 1 -parallel 1
+# The tag pebblegozstd saves compiling the C code of zstd.
+RACING   = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race -short -timeout 30m -cpu 1 -parallel 1
 
 race-build:
-	@CGO_ENABLED=1 $(COMPILE) -test -race -tags proof $(PRODUCT)
+	@CGO_ENABLED=1 $(COMPILE) -test -race -tags pebblegozstd $(PRODUCT)
 
-race-smoke: race-build bin/spacegrid ## run every test of the product's packages under the race detector
-	@$(RACING) $(PRODUCT)
+race-smoke: race-build bin/spacegrid ## run the product's quick tests, and some of contention and failover, under the race detector
+	@$(RACING) -tags pebblegozstd -skip "^($(UNRACED_TESTS))$$" $(PRODUCT)
 
-race: bin/spacegrid ## the same with the command, the examples, the simulator and the fault harness
-	@$(RACING) $$($(GO) list $(PACKAGES) | grep -vE '$(UNRACED)') $(ARGS)
+# Part N has every third package from the Nth on.
+race-slow: bin/spacegrid ## run the product's slow tests under the race detector; PARTS selects among 1, 2 and 3
+	@$(RACING) -tags pebblegozstd,proof -run "^($(SLOW_TESTS)|$(PROOF_TESTS))$$" \
+		$$(echo "$(PRODUCT)" | awk -v parts='$(or $(PARTS),123)' 'index(parts, (NR - 1) % 3 + 1)') $(ARGS)
+
+race: bin/spacegrid ## run all tests under the race detector, also those of the command, the examples, the simulator and the fault harness
+	@$(RACING) -tags pebblegozstd,proof $$($(GO) list $(PACKAGES) | grep -vE '$(UNRACED)') $(ARGS)
 
 fuzz: ## fuzz every target for FUZZTIME, all of them for FUZZBUDGET seconds at most
 	@.ci/fuzz $(FUZZTIME) $(FUZZBUDGET)
@@ -102,6 +138,12 @@ lint: ## run the linters that tools/go.mod pins
 	@# Importable packages are public API, so only internal ones are checked for dead code.
 	@out=$$($(GO) tool -modfile=tools/go.mod deadcode -test -tags proof -filter "^$$($(GO) list -m)/(cmd|(.*/)?internal)/" ./...) && \
 		if [ -n "$$out" ]; then echo "$$out"; exit 1; fi
+
+# The linter caches its results, so a later make lint does not repeat this work.
+lint-changed: ## run the linters on the directories that differ from SINCE, by default those of the last 10 commits
+	@dirs=$$(git diff --name-only $(or $(SINCE),HEAD~10) -- '*.go' 2>/dev/null | sed 's|/[^/]*$$||' | sort -u); \
+	dirs=$$($(GO) list -tags proof -f '{{.Dir}}' ./... | sed 's|^$(CURDIR)/||' | grep -Fx "$$dirs" | sed 's|^|./|'); \
+	if [ -n "$$dirs" ]; then $(LINT) run $(LINTFLAGS) $$dirs; else echo "no Go file has changed, or this copy has no history"; fi
 
 format: ## rewrite the Go files in their standard form
 	$(LINT) fmt ./...

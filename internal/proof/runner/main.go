@@ -5,6 +5,7 @@
 //	runner run [-n] NAME        one suite, for `make NAME`
 //	runner long [-n] [-began T] parts of the long suites within a budget, for `make long`
 //	runner affected [-n]        the tests that a change affects, for `make affected`
+//	runner slow-tests FILE      writes the list of slow tests from the output of go test -json, for `make slow-tests`
 //
 // With -n it prints what it would do. Package plan takes the decisions of `make long`; this package has the
 // processes, the clock and the files.
@@ -23,6 +24,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/proof/runner/slow"
 	"github.com/spacegrid/spacegrid/internal/proof/runner/suite"
 )
 
@@ -93,7 +95,7 @@ func (r *runner) main(args []string) int {
 }
 
 func (r *runner) dispatch(ctx context.Context, args []string) error {
-	usage := usageError{errors.New("give list, run NAME, long or affected; `make` lists the tasks")}
+	usage := usageError{errors.New("give list, run NAME, long, affected or slow-tests FILE; `make` lists the tasks")}
 	if len(args) == 0 {
 		return usage
 	}
@@ -106,6 +108,8 @@ func (r *runner) dispatch(ctx context.Context, args []string) error {
 	switch {
 	case args[0] == "run" && flags.NArg() == 1:
 		return r.runNamed(ctx, flags.Arg(0), *dry)
+	case args[0] == "slow-tests" && flags.NArg() == 1:
+		return writeSlowTests(flags.Arg(0))
 	case flags.NArg() > 0:
 		return usage
 	case args[0] == "list":
@@ -119,6 +123,14 @@ func (r *runner) dispatch(ctx context.Context, args []string) error {
 		return r.runLong(ctx, time.Unix(*began, 0), *dry)
 	}
 	return usage
+}
+
+func writeSlowTests(file string) error {
+	list, err := slow.List(os.Stdin)
+	if err != nil {
+		return fmt.Errorf("%s is unchanged: %w", file, err)
+	}
+	return os.WriteFile(file, []byte(list), 0o644) //nolint:gosec // a path in the developer's clone
 }
 
 func (r *runner) getenv(name string) string { return lookUp(r.env, name) }

@@ -66,6 +66,9 @@ func (r *runner) selectJobs(ctx context.Context, s settings) (jobs []job, first 
 		return nil, nil, err
 	}
 	first = slices.Concat(first, only)
+	if len(first) == 0 {
+		first = []string{suite.RaceSlow}
+	}
 	chosen := slices.DeleteFunc(slices.Clone(r.table), func(row suite.Suite) bool {
 		return !slices.Contains(first, row.Name) && (len(only) > 0 || row.Kind != suite.Long)
 	})

@@ -14,6 +14,9 @@ const PartMax = 10 * time.Minute
 // Binary is the make target of the spacegrid command. The tests of a suite that builds it get its path.
 const Binary = "bin/spacegrid"
 
+// RaceSlow is the suite that `make long` begins with by default, because CI runs its tests only without the race detector.
+const RaceSlow = "race-slow"
+
 // Kind says when a suite runs.
 type Kind string
 

@@ -146,6 +146,10 @@ func monitoring() []Suite {
 func repository() []Suite {
 	return []Suite{
 		{
+			Name: "check", About: "the format, the import rules, the released API, the generated pages, the links, and the linters on changed code",
+			Kind: CI, Cores: Computes, Usual: 2 * minute, InMakefile: true,
+		},
+		{
 			Name: "test", About: "the tests, except the slow ones",
 			Kind: CI, Needs: []Need{postgres, redis, sqlite, node}, Quiet: true, Usual: 7 * minute, InMakefile: true,
 		},
@@ -154,8 +158,13 @@ func repository() []Suite {
 			Kind: CI, Needs: []Need{postgres, redis, java, maven, node, python}, Quiet: true, Usual: 9 * minute, InMakefile: true,
 		},
 		{
-			Name: "race-smoke", About: "every test of the product's packages under the race detector",
-			Kind: CI, Needs: []Need{compiler, postgres, redis}, Quiet: true, Usual: 12 * minute, InMakefile: true,
+			Name: "race-smoke", About: "the product's quick tests, and some of contention and failover, under the race detector",
+			Kind: CI, Needs: []Need{compiler, postgres, redis}, Quiet: true, Usual: 5 * minute, InMakefile: true,
+		},
+		{
+			Name: RaceSlow, About: "the product's slow tests under the race detector, in the `PARTS` 1, 2 and 3",
+			Kind: Long, Needs: []Need{compiler, postgres, redis, java, maven}, Quiet: true, Usual: 15 * minute, InMakefile: true,
+			parts: cutAll(each([]string{"1", "2", "3"}, "packages-@", 7*minute, "PARTS=@")),
 		},
 		{
 			Name: "kubernetes", About: "the chart on a real Kubernetes; `FROM=REVISION` is the chart to upgrade from",
@@ -174,9 +183,9 @@ func repository() []Suite {
 			Kind: Long, Quiet: true, Usual: 9 * minute, InMakefile: true,
 		},
 		{
-			Name: "race", About: "`race-smoke` with the command, the examples, the simulator and the fault harness",
+			Name: "race", About: "all tests under the race detector, also those of the command, the examples, the simulator and the fault harness",
 			Kind: Long, Needs: []Need{compiler, postgres, redis}, Quiet: true, Usual: 60 * minute, InMakefile: true,
-			// The parts have what race-smoke leaves out. Their patterns have no dollar sign, which make would expand.
+			// The parts have what race-smoke and race-slow leave out. Their patterns have no dollar sign, which make would expand.
 			parts: cutAll(
 				each([]string{"A-D", "E-R", "S"}, "command-@", 9*minute, "PACKAGES=./cmd/spacegrid", "ARGS=-run '^Test[@]' -skip '^TestScripts'"),
 				each([]string{"a-l", "m-r"}, "scripts-@", 9*minute, "PACKAGES=./cmd/spacegrid", "ARGS=-run '^TestScripts/^[@]'"),

@@ -24,7 +24,7 @@ var Variables = []Variable{
 	{Name: "STEPS", About: "some of the steps of a suite; `make -n NAME` shows their names"},
 	{Name: "TIME", Default: "10m", About: "the duration of `model`, the simulations and `alarms-calm`"},
 	{Name: "SEED", Default: "0", About: "the first seed of `model` and the simulations; 0 leaves the choice to the test"},
-	{Name: "PARTS", About: "some of the parts of `transactions`, `sites` or `kubernetes`, separated by commas"},
+	{Name: "PARTS", About: "some of the parts of `transactions`, `sites`, `race-slow` or `kubernetes`, separated by commas"},
 	{Name: "RUNS", About: "some of the runs of `autoscale` or `replicated`"},
 	{Name: "DATA", About: "the input file of `queries`, `cities`, `trial` and `mixed`"},
 	{Name: "BROKEN", About: "0 leaves out the check of `trial`, `takes` and `claims` that a broken build is caught"},
