@@ -44,13 +44,14 @@ func Every(u *Unit, name, schedule string, work func(ctx context.Context, job *J
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return ensureTask(ctx, g, key) })
 		u.workers = append(u.workers, func(c *workerPool) {
 			w := c.worker(hosting.Every, name, o)
-			c.wg.Go(func() { w.runSingleton(key, func(claim *grid.Claim) { w.tick(claim, s, work) }) })
+			c.wg.Go(func() { w.runSingleton(key, func(claim *grid.Claim) { runSchedule(w, claim, s, work) }) })
 		})
 	})
 }
 
-// tick runs a schedule's job if one is due or requested, and otherwise releases its entry with a delay.
-func (w *worker) tick(c *grid.Claim, s schedule, work func(context.Context, *Job[Tick]) error) {
+// runSchedule runs a schedule's job if one is due or requested, and otherwise releases its entry with a delay. As a
+// method of worker it would let a Unit reach Job[Tick], whose methods every importer would compile again.
+func runSchedule(w *worker, c *grid.Claim, s schedule, work func(context.Context, *Job[Tick]) error) {
 	var task taskEntry
 	if err := decode(c.Entry, &task); err != nil {
 		w.count(string(c.Entry.Key), err)

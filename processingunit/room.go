@@ -74,7 +74,19 @@ type Place struct {
 type Room struct {
 	name   string
 	routes []string
-	room   *room.Room
+	room   waitingRoom
+}
+
+// waitingRoom is a *room.Room. The interface keeps a Unit from reaching that type's instances of grid.Space, whose
+// methods every importer would compile again.
+type waitingRoom interface {
+	Open(ctx context.Context, g *grid.Grid, log *slog.Logger) error
+	Stop()
+	Admit(w http.ResponseWriter, r *http.Request) bool
+	Observe(handler http.Handler) http.Handler
+	Spend(tx *grid.Tx, ticket string) error
+	SetClosed(tx *grid.Tx, closed bool, message string) error
+	WithoutTickets(request []byte) []byte
 }
 
 // WaitingRoom puts a queue before routes of the unit. It admits visitors in the order of their arrival, as fast as the
