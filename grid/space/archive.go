@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // Entries of a space with a memory limit may rest in the archive: in the stores of
@@ -47,7 +48,7 @@ type archived struct {
 // absences are the keys that are known to have no entry, whatever a store says, with
 // the change from which on stores know it too.
 type absences struct {
-	keys cutMap[entryKey, Seq]
+	keys cutmap.Map[entryKey, Seq]
 	// order has them by that change, and some that are not absent any more. It is
 	// derived.
 	order []absence
@@ -67,11 +68,11 @@ const (
 )
 
 func newAbsences(seed maphash.Seed) absences {
-	return absences{keys: newCutMap[entryKey, Seq](func(k entryKey) uint64 { return maphash.String(seed, k.key) })}
+	return absences{keys: cutmap.New[entryKey, Seq](func(k entryKey) uint64 { return maphash.String(seed, k.key) })}
 }
 
 func (a *absences) note(k entryKey, seq Seq) {
-	a.keys.set(k, seq)
+	cutmap.Set(&a.keys, k, seq)
 	a.order = append(a.order, absence{k, seq})
 }
 
@@ -79,8 +80,8 @@ func (a *absences) note(k entryKey, seq Seq) {
 func (a *absences) trim(upTo Seq) {
 	n := 0
 	for ; n < len(a.order) && a.order[n].seq <= upTo; n++ {
-		if seq, ok := a.keys.get(a.order[n].key); ok && seq == a.order[n].seq {
-			a.keys.remove(a.order[n].key)
+		if seq, ok := cutmap.Get(&a.keys, a.order[n].key); ok && seq == a.order[n].seq {
+			cutmap.Delete(&a.keys, a.order[n].key)
 		}
 	}
 	if a.order = a.order[n:]; len(a.order) == 0 {
@@ -92,7 +93,7 @@ func (a *absences) trim(upTo Seq) {
 func (a *absences) forget(id ID) {
 	a.order = slices.DeleteFunc(a.order, func(x absence) bool {
 		if x.key.space == id {
-			a.keys.remove(x.key)
+			cutmap.Delete(&a.keys, x.key)
 		}
 		return x.key.space == id
 	})
@@ -100,11 +101,11 @@ func (a *absences) forget(id ID) {
 
 // tidy leaves out of the order what is not absent any more, once that is most of it.
 func (a *absences) tidy() {
-	if len(a.order) < 2*a.keys.len()+leastTidy {
+	if len(a.order) < 2*cutmap.Len(&a.keys)+leastTidy {
 		return
 	}
 	a.order = slices.DeleteFunc(a.order, func(x absence) bool {
-		seq, ok := a.keys.get(x.key)
+		seq, ok := cutmap.Get(&a.keys, x.key)
 		return !ok || seq != x.seq
 	})
 }
@@ -124,7 +125,7 @@ func (p *Partition) removed(sp *entries, key []byte) {
 	if !sp.archives() {
 		return
 	}
-	if p.absent.total == 0 && p.absent.keys.len() >= maxAbsences {
+	if p.absent.total == 0 && cutmap.Len(&p.absent.keys) >= maxAbsences {
 		p.forgetAbsences()
 	}
 	p.absent.note(entryKey{sp.def.ID, string(key)}, p.seq)
@@ -144,8 +145,8 @@ func (p *Partition) forgetAbsences() {
 
 // written notes that there is an entry under a key.
 func (p *Partition) written(sp *entries, key []byte) {
-	if p.absent.keys.len() > 0 {
-		p.absent.keys.remove(entryKey{sp.def.ID, string(key)})
+	if cutmap.Len(&p.absent.keys) > 0 {
+		cutmap.Delete(&p.absent.keys, entryKey{sp.def.ID, string(key)})
 	}
 }
 
@@ -155,7 +156,7 @@ func (p *Partition) absentHere(sp *entries, key []byte) bool {
 	if sp.archived.count.Load() == 0 {
 		return true
 	}
-	_, absent := p.absent.keys.get(entryKey{sp.def.ID, string(key)})
+	_, absent := cutmap.Get(&p.absent.keys, entryKey{sp.def.ID, string(key)})
 	return absent || p.txns.holds(sp.def.ID, key)
 }
 
@@ -412,7 +413,7 @@ func (sp *entries) loadable(e *Entry, at Seq) bool {
 // frozenArchive is what an image has of the archive.
 type frozenArchive struct {
 	spaces []archivedSpace
-	absent frozenMap[entryKey, Seq]
+	absent cutmap.Frozen[entryKey, Seq]
 }
 
 type archivedSpace struct {
@@ -423,7 +424,7 @@ type archivedSpace struct {
 
 // freezeArchive cuts what a partition knows of its archive.
 func (p *Partition) freezeArchive() frozenArchive {
-	f := frozenArchive{absent: p.absent.keys.freeze()}
+	f := frozenArchive{absent: cutmap.Freeze(&p.absent.keys)}
 	for _, sp := range p.spaces.Load().all {
 		if x := sp.archived; x.count.Load() > 0 || x.since > 0 {
 			f.spaces = append(f.spaces, archivedSpace{sp.def.ID, x.count.Load(), x.since})
@@ -434,7 +435,7 @@ func (p *Partition) freezeArchive() frozenArchive {
 
 // encode returns the binary form, which is empty if there is nothing to tell.
 func (f *frozenArchive) encode() []byte {
-	if len(f.spaces) == 0 && f.absent.length == 0 {
+	if len(f.spaces) == 0 && cutmap.FrozenLen(&f.absent) == 0 {
 		return nil
 	}
 	b := binary.AppendUvarint(nil, uint64(len(f.spaces)))
@@ -443,7 +444,7 @@ func (f *frozenArchive) encode() []byte {
 		b = binary.AppendUvarint(b, uint64(x.count))
 		b = binary.AppendUvarint(b, uint64(x.since))
 	}
-	for k, seq := range f.absent.sorted(entryKey.compare) {
+	for k, seq := range cutmap.Sorted(&f.absent, entryKey.compare) {
 		b = binary.AppendUvarint(b, uint64(k.space))
 		b = appendString(b, k.key)
 		b = binary.AppendUvarint(b, uint64(seq))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // limited returns a partition with a space of a memory limit, whose store has nothing.
@@ -76,11 +78,11 @@ func TestADroppedSpaceLeavesNoAbsentKeys(t *testing.T) {
 	do(t, p, DefineCommand(&Definition{ID: 2, Name: "y", MemoryLimit: 1 << 20}))
 	p.writeAndTake(t, "a")
 	do(t, p, DropCommand(2))
-	if p.absent.keys.len() != 1 {
+	if cutmap.Len(&p.absent.keys) != 1 {
 		t.Error("the end of one space forgets what is known of another")
 	}
 	do(t, p, DropCommand(1))
-	if n, m := p.absent.keys.len(), len(p.absent.order); n+m != 0 {
+	if n, m := cutmap.Len(&p.absent.keys), len(p.absent.order); n+m != 0 {
 		t.Errorf("%d absent keys are left, %d in order", n, m)
 	}
 	restored(t, p)
@@ -91,8 +93,8 @@ func TestAbsentKeysOfNoSpace(t *testing.T) {
 	p := limited(t)
 	p.writeAndTake(t, "a")
 	p.absent.note(entryKey{9, "b"}, p.seq)
-	if q := restored(t, p); q.absent.keys.len() != 1 {
-		t.Errorf("%d absent keys, want the one of the space that is there", q.absent.keys.len())
+	if q := restored(t, p); cutmap.Len(&q.absent.keys) != 1 {
+		t.Errorf("%d absent keys, want the one of the space that is there", cutmap.Len(&q.absent.keys))
 	}
 }
 
@@ -111,7 +113,7 @@ func TestAbsencesWithoutStores(t *testing.T) {
 	for i := range maxAbsences + 10 {
 		p.writeAndTake(t, fmt.Sprint(i))
 	}
-	if n := p.absent.keys.len(); n > maxAbsences {
+	if n := cutmap.Len(&p.absent.keys); n > maxAbsences {
 		t.Errorf("%d absent keys are kept", n)
 	}
 	for _, at := range []Seq{early, p.seq} {

@@ -1,10 +1,12 @@
 package space
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 )
 
@@ -37,32 +39,32 @@ type claim struct {
 
 // claims is the table of a partition. It holds no pointer per claim.
 type claims struct {
-	byNumber  cutMap[Seq, claim]
+	byNumber  cutmap.Map[Seq, claim]
 	deadlines pairtree.Tree // (until, number)
 	// values are what entries become when a delay ends, by number: of those that
 	// were given back with mutations.
-	values  cutMap[Seq, []byte]
+	values  cutmap.Map[Seq, []byte]
 	delayed delayIndex
 }
 
 func newClaims() *claims {
-	return &claims{byNumber: newCutMap[Seq, claim](spreadNumber), values: newCutMap[Seq, []byte](spreadNumber), delayed: delayIndex{}}
+	return &claims{byNumber: cutmap.New[Seq, claim](cutmap.SpreadNumber), values: cutmap.New[Seq, []byte](cutmap.SpreadNumber), delayed: delayIndex{}}
 }
 
 // set adds a claim or replaces it.
 func (t *claims) set(number Seq, c claim) {
-	if old, ok := t.byNumber.get(number); ok {
+	if old, ok := cutmap.Get(&t.byNumber, number); ok {
 		t.deadlines.Delete(uint64(old.until), uint64(number))
 	}
 	if c.delayed {
 		t.delayed.add(number, &c)
 	}
-	t.byNumber.set(number, c)
+	cutmap.Set(&t.byNumber, number, c)
 	t.deadlines.Insert(uint64(c.until), uint64(number))
 }
 
 func (t *claims) remove(number Seq) {
-	c, ok := t.byNumber.get(number)
+	c, ok := cutmap.Get(&t.byNumber, number)
 	if !ok {
 		panic("space: a claim ends twice")
 	}
@@ -70,8 +72,8 @@ func (t *claims) remove(number Seq) {
 	if c.delayed {
 		t.delayed.remove(number, &c)
 	}
-	t.byNumber.remove(number)
-	t.values.remove(number)
+	cutmap.Delete(&t.byNumber, number)
+	cutmap.Delete(&t.values, number)
 }
 
 // due returns the claim that ends next if it has ended by now.
@@ -82,7 +84,7 @@ func (t *claims) due(now Time) (Seq, bool) {
 
 // drop ends all claims in a space that is gone.
 func (t *claims) drop(id ID) {
-	for number, c := range t.byNumber.all() {
+	for number, c := range cutmap.All(&t.byNumber) {
 		if c.space == id {
 			t.remove(number)
 		}
@@ -91,12 +93,12 @@ func (t *claims) drop(id ID) {
 
 // frozenClaims is the table of an image.
 type frozenClaims struct {
-	byNumber frozenMap[Seq, claim]
-	values   frozenMap[Seq, []byte]
+	byNumber cutmap.Frozen[Seq, claim]
+	values   cutmap.Frozen[Seq, []byte]
 }
 
 func (t *claims) freeze() frozenClaims {
-	return frozenClaims{byNumber: t.byNumber.freeze(), values: t.values.freeze()}
+	return frozenClaims{byNumber: cutmap.Freeze(&t.byNumber), values: cutmap.Freeze(&t.values)}
 }
 
 // Flags of an encoded claim.
@@ -109,8 +111,8 @@ const (
 
 // each calls fn with the binary form of every claim, by number.
 func (t *frozenClaims) each(fn func(appendTo func([]byte) []byte)) {
-	values := maps.Collect(t.values.sorted(compareNumbers))
-	for number, c := range t.byNumber.sorted(compareNumbers) {
+	values := maps.Collect(cutmap.Sorted(&t.values, cmp.Compare))
+	for number, c := range cutmap.Sorted(&t.byNumber, cmp.Compare) {
 		value, changed := values[number]
 		fn(func(dst []byte) []byte { return c.append(dst, number, value, changed) })
 	}

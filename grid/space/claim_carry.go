@@ -1,6 +1,10 @@
 package space
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+)
 
 // The rows of a store have no claims and delays. A restore or a promotion leaves them beside the rows, and the loader puts them
 // in force again. Their tokens stay valid, because the new history goes on above the old one's numbers and epochs.
@@ -13,8 +17,8 @@ const carriedPrefix = "\x00\x00"
 // next is the after for the rest, or 0 if there is none. Only the goroutine that applies may call it.
 func (p *Partition) encodeClaims(after Seq, size int) (claims []byte, next Seq) {
 	var all []claimEdit
-	for number, c := range p.claims.byNumber.all() {
-		if value, changed := p.claims.values.get(number); number > after {
+	for number, c := range cutmap.All(&p.claims.byNumber) {
+		if value, changed := cutmap.Get(&p.claims.values, number); number > after {
 			all = append(all, claimEdit{number: number, claim: c, value: value, changed: changed})
 		}
 	}
@@ -44,7 +48,7 @@ func (l *Loader) hideClaimed() error {
 	p := l.p
 	for d, last := (decoder{b: l.claims}), Seq(0); len(d.b) > 0; {
 		number, c, value := d.claim()
-		if d.failed || number <= last || c.epoch > p.epoch || p.claims.byNumber.len() >= maxClaims {
+		if d.failed || number <= last || c.epoch > p.epoch || cutmap.Len(&p.claims.byNumber) >= maxClaims {
 			return &CorruptError{What: "loaded state: claim"}
 		}
 		last = number
@@ -62,7 +66,7 @@ func (l *Loader) hideClaimed() error {
 			sp.groups.fresh = nil // nothing is new to those who wait
 		}
 		if p.claims.set(number, c); value != nil {
-			p.claims.values.set(number, bytes.Clone(value))
+			cutmap.Set(&p.claims.values, number, bytes.Clone(value))
 		}
 	}
 	return nil

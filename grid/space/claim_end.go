@@ -1,6 +1,10 @@
 package space
 
-import "time"
+import (
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+)
 
 // guardedPause is how much longer a claim lasts whose end would bring an entry
 // into what a prepared transaction has looked for.
@@ -16,9 +20,9 @@ func (p *Partition) endClaims(limit int) int {
 			break
 		}
 		limit--
-		c, _ := p.claims.byNumber.get(number)
+		c, _ := cutmap.Get(&p.claims.byNumber, number)
 		e, n := p.claimedEffect(&c)
-		value, changed := p.claims.values.get(number)
+		value, changed := cutmap.Get(&p.claims.values, number)
 		if !changed {
 			value = e.entry.Value
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // TestHiddenRuns: whatever is written, hidden, shown and removed, a walk yields
@@ -149,7 +151,7 @@ func TestClaimsEndInSteps(t *testing.T) {
 	}
 	tick := TickCommand()
 	p.Apply(1000, &tick)
-	if got := p.claims.byNumber.len(); got != 10 || p.Count(1) != maxExpirePerCommand {
+	if got := cutmap.Len(&p.claims.byNumber); got != 10 || p.Count(1) != maxExpirePerCommand {
 		t.Fatalf("%d claims left, %d entries shown", got, p.Count(1))
 	}
 	if r, _ := p.space(1).table.ByOrder(1); isHidden(r) {

@@ -3,6 +3,7 @@ package space
 import (
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 )
 
@@ -113,7 +114,7 @@ func (p *Partition) Jobs(id ID, state JobState, from uint64, fn func(Entry) bool
 func (p *Partition) runningOrders(id ID) (orders []uint64) {
 	count := p.CountJobs(id, JobRunning)
 	p.claims.deadlines.AscendFrom(0, 0, func(_, number uint64) bool {
-		if c, _ := p.claims.byNumber.get(Seq(number)); c.space == id && !c.delayed {
+		if c, _ := cutmap.Get(&p.claims.byNumber, Seq(number)); c.space == id && !c.delayed {
 			orders = append(orders, c.order)
 		}
 		return len(orders) < count
@@ -124,8 +125,8 @@ func (p *Partition) runningOrders(id ID) (orders []uint64) {
 
 // afterDelay returns a delayed entry as Jobs shows it.
 func (p *Partition) afterDelay(e Entry, number Seq) Entry {
-	c, _ := p.claims.byNumber.get(number)
-	if value, changed := p.claims.values.get(number); changed {
+	c, _ := cutmap.Get(&p.claims.byNumber, number)
+	if value, changed := cutmap.Get(&p.claims.values, number); changed {
 		e.Value = value
 	}
 	if c.counted {
@@ -201,7 +202,7 @@ func (p *Partition) prepareWake(sp *entries, o *Op) Code {
 	if code := p.guarded(sp, e.entry.Kind, woken.Value); code != OK {
 		return code
 	}
-	c, _ := p.claims.byNumber.get(number)
+	c, _ := cutmap.Get(&p.claims.byNumber, number)
 	if p.Level() >= LevelJobs { // the entry stays in its space, where the operations behind this one expect it
 		c.counted, e.entry.Attempts = false, woken.Attempts
 	}

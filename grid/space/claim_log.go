@@ -7,6 +7,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // From LevelSharedCalls on, the changelog describes claims exactly, so that a backup can restore them. A change of the kind
@@ -123,8 +125,8 @@ func (s *Snapshot) encodeClaims(id ID, after Seq, size int) (claims []byte, next
 		return nil, 0
 	}
 	all := slices.Collect(maps.Values(x.delays.byEntry))
-	values := maps.Collect(x.claims.values.sorted(compareNumbers))
-	for number, c := range x.claims.byNumber.sorted(compareNumbers) {
+	values := maps.Collect(cutmap.Sorted(&x.claims.values, cmp.Compare))
+	for number, c := range cutmap.Sorted(&x.claims.byNumber, cmp.Compare) {
 		_, overlaid := slices.BinarySearchFunc(x.overlay, c.order, func(e Entry, order uint64) int { return cmp.Compare(e.Order, order) })
 		if value, changed := values[number]; c.space == id && !overlaid {
 			all = append(all, claimEdit{number: number, claim: c, value: value, changed: changed})

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"maps"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // A partition's clock moves with the stamps of its leader, so it stands still while there is
@@ -37,12 +39,12 @@ func (p *Partition) Leased() bool {
 			return true
 		}
 	}
-	for _, c := range p.claims.byNumber.all() {
+	for _, c := range cutmap.All(&p.claims.byNumber) {
 		if r, ok := p.space(c.space).table.ByOrder(c.order); ok && Time(r.Deadline()) != Never {
 			return true
 		}
 	}
-	for _, t := range p.txns.prepared.all() {
+	for _, t := range cutmap.All(&p.txns.prepared) {
 		for i := range t.keys {
 			if e, _ := p.Get(t.keys[i].space, t.keys[i].key); e.Deadline != Never {
 				return true
@@ -62,7 +64,7 @@ func (p *Partition) applyClock(o *Op) Code {
 		return CodeInvalid
 	}
 	p.clock, p.wall, p.wallAt = p.clock.Add(o.Lease), zero, 0
-	for number, c := range maps.Collect(p.claims.byNumber.all()) {
+	for number, c := range maps.Collect(cutmap.All(&p.claims.byNumber)) {
 		if !c.delayed {
 			c.until = c.until.Add(o.Lease)
 			p.claims.set(number, c)

@@ -1,5 +1,7 @@
 package space
 
+import "github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+
 // maxClaimsExamined bounds the claims of other spaces that nextDeadlineIn passes over.
 const maxClaimsExamined = 16
 
@@ -19,7 +21,7 @@ func (p *Partition) nextDeadlineIn(selected func(ID) bool) Time {
 	}
 	examined := 0
 	p.claims.deadlines.AscendFrom(0, 0, func(until, number uint64) bool {
-		c, _ := p.claims.byNumber.get(Seq(number))
+		c, _ := cutmap.Get(&p.claims.byNumber, Seq(number))
 		if examined++; examined < maxClaimsExamined && !selected(c.space) {
 			return true
 		}

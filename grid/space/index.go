@@ -21,8 +21,8 @@ type fieldIndex struct {
 	Index
 	decimals decimalFields
 	columns  indexedColumns
-	hashed   pairtree.Set[pairtree.Pair]   // of a hash index
-	sorted   pairtree.Set[pairtree.Triple] // of an ordered one
+	hashed   pairtree.Pairs   // of a hash index
+	sorted   pairtree.Triples // of an ordered one
 	next     uint64
 	end      uint64
 }

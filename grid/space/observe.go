@@ -4,6 +4,8 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync/atomic"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // lockBuckets is the size of the counting filter of write locks. With some tens of locks in a
@@ -110,7 +112,7 @@ func (p *Partition) Observe(key []byte) Observation {
 // InDoubt returns the transactions that are prepared here, and the commits that were decided here and
 // may still be prepared elsewhere. Only the goroutine that applies may call it.
 func (p *Partition) InDoubt() (prepared, committed []TxnID) {
-	for id := range p.txns.prepared.all() {
+	for id := range cutmap.All(&p.txns.prepared) {
 		prepared = append(prepared, id)
 	}
 	due(&p.txns.open, 1<<63-1, maxOutcomes, func(id TxnID) { committed = append(committed, id) })

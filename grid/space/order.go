@@ -3,6 +3,7 @@ package space
 import (
 	"math"
 
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
@@ -26,10 +27,10 @@ func AppendStamped(dst []byte, commit order.Stamp, command []byte) []byte {
 // OldestPrepared returns the lowest commit stamp of the transactions that are prepared here, or zero if none has one.
 // Only the goroutine that applies may call it. Applications do not need it.
 func (p *Partition) OldestPrepared() (oldest order.Stamp) {
-	if p.txns.prepared.len() == 0 {
+	if cutmap.Len(&p.txns.prepared) == 0 {
 		return oldest
 	}
-	for _, t := range p.txns.prepared.all() {
+	for _, t := range cutmap.All(&p.txns.prepared) {
 		if !t.stamp.IsZero() && (oldest.IsZero() || t.stamp.Compare(oldest) < 0) {
 			oldest = t.stamp
 		}

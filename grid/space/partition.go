@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/sys/prefetch"
@@ -149,8 +150,8 @@ func (p *Partition) Status() Status {
 	s := Status{
 		ID: p.id, History: p.history, Origin: p.origin, Epoch: p.epoch, Seq: p.seq,
 		Floor: p.floor, Clock: p.clock, LogBytes: p.log.Bytes(), Answers: p.sessions.answers, Repeats: p.sessions.repeats,
-		Claims: p.claims.byNumber.len(), Waiting: p.waits.byPlace.len(),
-		Prepared: p.txns.prepared.len(), Outcomes: p.txns.outcomes.len(), Archived: int(p.absent.total),
+		Claims: cutmap.Len(&p.claims.byNumber), Waiting: cutmap.Len(&p.waits.byPlace),
+		Prepared: cutmap.Len(&p.txns.prepared), Outcomes: cutmap.Len(&p.txns.outcomes), Archived: int(p.absent.total),
 	}
 	if p.epoch > 0 {
 		s.Wall = time.Unix(0, p.wall).Add(p.clock.Sub(p.wallAt)).UTC()

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // maxSectionBytes bounds one section of an export: a single entry or change
@@ -226,7 +227,7 @@ func (b *restorer) end(d *decoder) error {
 	for _, sp := range b.p.spaces.Load().all {
 		hidden += sp.hidden.count.Load()
 	}
-	if hidden != int64(b.p.claims.byNumber.len()) {
+	if hidden != int64(cutmap.Len(&b.p.claims.byNumber)) {
 		return &CorruptError{What: "export: hidden entries without a claim"}
 	}
 	b.p.log.publish()
@@ -253,7 +254,7 @@ func (b *restorer) end(d *decoder) error {
 // claim reads one claim. Each has an entry of its own, which is hidden.
 func (b *restorer) claim(d *decoder) error {
 	number, c, value := d.claim()
-	if d.failed || number <= b.claimed || number > b.p.seq || c.epoch > b.p.epoch || b.p.claims.byNumber.len() >= maxClaims {
+	if d.failed || number <= b.claimed || number > b.p.seq || c.epoch > b.p.epoch || cutmap.Len(&b.p.claims.byNumber) >= maxClaims {
 		return &CorruptError{What: "export: claim"}
 	}
 	b.claimed = number
@@ -268,7 +269,7 @@ func (b *restorer) claim(d *decoder) error {
 	b.held[heldEntry{c.space, c.order}] = true
 	b.p.claims.set(number, c)
 	if value != nil {
-		b.p.claims.values.set(number, slices.Clone(value))
+		cutmap.Set(&b.p.claims.values, number, slices.Clone(value))
 	}
 	return nil
 }

@@ -1,9 +1,12 @@
 package space
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // Bounds of the table of kept answers of one partition. At a bound new commands
@@ -26,7 +29,7 @@ const (
 // when the client settles it or when its deadline passes, after which a repeat
 // is refused as late.
 type sessions struct {
-	byID    cutMap[SessionID, *session]
+	byID    cutmap.Map[SessionID, *session]
 	answers int
 	places  int // lengths of all windows
 	bytes   int
@@ -58,31 +61,31 @@ type answer struct {
 }
 
 func newSessions() sessions {
-	return sessions{byID: newCutMap[SessionID, *session](spreadNumber)}
+	return sessions{byID: cutmap.New[SessionID, *session](cutmap.SpreadNumber)}
 }
 
 // of returns a session to look at, or nil.
 func (t *sessions) of(id SessionID) *session {
-	s, _ := t.byID.get(id)
+	s, _ := cutmap.Get(&t.byID, id)
 	return s
 }
 
 // own returns a session, or nil, for the writer to change: itself, or a copy in its
 // place if an image has it.
 func (t *sessions) own(id SessionID, s *session) *session {
-	if s == nil || s.cut == t.byID.cuts {
+	if s == nil || s.cut == cutmap.Cuts(&t.byID) {
 		return s
 	}
 	mine := *s
-	mine.window, mine.room, mine.cut = slices.Clone(s.window), nil, t.byID.cuts
-	t.byID.set(id, &mine)
+	mine.window, mine.room, mine.cut = slices.Clone(s.window), nil, cutmap.Cuts(&t.byID)
+	cutmap.Set(&t.byID, id, &mine)
 	return &mine
 }
 
 // add adds a session.
 func (t *sessions) add(id SessionID, base uint64) *session {
-	s := &session{base: base, cut: t.byID.cuts}
-	t.byID.set(id, s)
+	s := &session{base: base, cut: cutmap.Cuts(&t.byID)}
+	cutmap.Set(&t.byID, id, s)
 	return s
 }
 
@@ -109,7 +112,7 @@ func (t *sessions) lookup(c *Command, now Time) ([]byte, Code) {
 	if s != nil {
 		base, held = max(base, s.base), uint64(len(s.window))
 		stay = held - min(held, base-s.base) // after the command has settled others
-	} else if t.byID.len() >= maxSessions {
+	} else if cutmap.Len(&t.byID) >= maxSessions {
 		return nil, CodeBusy
 	}
 	wanted := c.Sequence - base + 1
@@ -280,14 +283,14 @@ func (t *sessions) store(b []byte) []byte {
 // expire drops the answers whose deadline has passed and the sessions that have
 // nothing left which a repeat could ask for.
 func (t *sessions) expire(now Time) {
-	for id, s := range t.byID.all() {
+	for id, s := range cutmap.All(&t.byID) {
 		if s.last <= now {
 			s = t.own(id, s)
 			for i := range s.window {
 				t.forget(s, &s.window[i])
 			}
 			t.places -= len(s.window)
-			t.byID.remove(id)
+			cutmap.Delete(&t.byID, id)
 			continue
 		}
 		if len(s.window) == 0 || s.window[0].deadline > now {
@@ -311,16 +314,16 @@ func (t *sessions) expire(now Time) {
 // frozenSessions is the table of an image. Of an answer, who its waiter is belongs
 // to the writer.
 type frozenSessions struct {
-	byID frozenMap[SessionID, *session]
+	byID cutmap.Frozen[SessionID, *session]
 }
 
-func (t *sessions) freeze() frozenSessions { return frozenSessions{t.byID.freeze()} }
+func (t *sessions) freeze() frozenSessions { return frozenSessions{cutmap.Freeze(&t.byID)} }
 
 // each calls fn for the parts of the table in turn, which make a form that depends
 // on nothing but the kept answers when they are put together.
 func (t *frozenSessions) each(fn func(appendTo func([]byte) []byte)) {
-	fn(func(dst []byte) []byte { return binary.AppendUvarint(dst, uint64(t.byID.length)) })
-	for id, s := range t.byID.sorted(compareNumbers) {
+	fn(func(dst []byte) []byte { return binary.AppendUvarint(dst, uint64(cutmap.FrozenLen(&t.byID))) })
+	for id, s := range cutmap.Sorted(&t.byID, cmp.Compare) {
 		fn(func(dst []byte) []byte {
 			dst = binary.LittleEndian.AppendUint64(dst, uint64(id))
 			dst = binary.AppendUvarint(dst, s.base)
@@ -369,7 +372,7 @@ func (d *decoder) sessions() sessions {
 				d.fail()
 			}
 		}
-		t.byID.set(id, s)
+		cutmap.Set(&t.byID, id, s)
 	}
 	return t
 }

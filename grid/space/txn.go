@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
@@ -88,14 +89,14 @@ const DefaultTxnLease = 5 * time.Second
 
 // transactions is what a partition keeps of transactions over several partitions.
 type transactions struct {
-	prepared cutMap[TxnID, *preparedTxn]
+	prepared cutmap.Map[TxnID, *preparedTxn]
 	bytes    int // of all prepared
 	guards   int // of all prepared
-	outcomes cutMap[TxnID, outcome]
+	outcomes cutmap.Map[TxnID, outcome]
 	// asks holds (asks, session, number) of the prepared, open and ends (until,
 	// session, number) of the outcomes that are open and of those that are not. They
 	// are derived from them.
-	asks, open, ends pairtree.Set[pairtree.Triple]
+	asks, open, ends pairtree.Triples
 
 	// locks is derived from prepared.
 	locks map[entryKey]lock
@@ -155,7 +156,7 @@ type lock struct {
 
 func newTransactions() transactions {
 	return transactions{
-		prepared: newCutMap[TxnID, *preparedTxn](TxnID.spread), outcomes: newCutMap[TxnID, outcome](TxnID.spread), locks: map[entryKey]lock{},
+		prepared: cutmap.New[TxnID, *preparedTxn](TxnID.spread), outcomes: cutmap.New[TxnID, outcome](TxnID.spread), locks: map[entryKey]lock{},
 	}
 }
 
@@ -163,7 +164,7 @@ func (t TxnID) spread() uint64 { return uint64(t.Session) ^ t.Number }
 
 // has reports whether a transaction is prepared.
 func (t *transactions) has(id TxnID) bool {
-	_, ok := t.prepared.get(id)
+	_, ok := cutmap.Get(&t.prepared, id)
 	return ok
 }
 
@@ -242,7 +243,7 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 		return CodeInvalid, 0
 	case p.txns.has(o.Txn):
 		return CodeExists, 0
-	case p.txns.prepared.len() >= MaxPrepared:
+	case cutmap.Len(&p.txns.prepared) >= MaxPrepared:
 		return CodeFull, 0
 	}
 	p.prep.preparing = true
@@ -376,7 +377,7 @@ func (pr *prepared) clearVersions() {
 // finish carries out or gives up what was prepared. Result.Count is the number
 // of changes made.
 func (p *Partition) finish(o *Op, r *Result) Code {
-	t, ok := p.txns.prepared.get(o.Txn)
+	t, ok := cutmap.Get(&p.txns.prepared, o.Txn)
 	if !ok {
 		return CodeUnprepared
 	}

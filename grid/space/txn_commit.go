@@ -1,5 +1,7 @@
 package space
 
+import "github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+
 // From LevelSnapshots on, two-phase commit has two additions.
 //
 // # Commit in the home partition
@@ -74,7 +76,7 @@ func (p *Partition) installCommit(steps []stepWrite) {
 
 // mayCommit returns OK if the home partition can record a commit for the transaction of o.
 func (p *Partition) mayCommit(o *Op) Code {
-	x, decided := p.txns.outcomes.get(o.Txn)
+	x, decided := cutmap.Get(&p.txns.outcomes, o.Txn)
 	switch until := Time(o.Target); {
 	case decided && x.commit:
 		return CodeExists
@@ -82,7 +84,7 @@ func (p *Partition) mayCommit(o *Op) Code {
 		return CodeInvalid
 	case decided || until <= p.clock:
 		return CodeUnprepared
-	case p.txns.outcomes.len() >= maxOutcomes:
+	case cutmap.Len(&p.txns.outcomes) >= maxOutcomes:
 		return CodeFull
 	}
 	return OK

@@ -1,5 +1,7 @@
 package space
 
+import "github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+
 // From LevelGroups on, the last agent of two-phase commit is the home's whole group. Its command is a one-phase commit,
 // or a commit in one partition, whose OpPrepare has FlagConfirm. It validates and installs the parts of that group, and
 // records an outcome for the participants in other groups.
@@ -37,9 +39,9 @@ func (p *Partition) dropSettled(o *Op) {
 	_, settled, _ := decodeDecision(o.Value, across)
 	for d := (decoder{b: settled}); len(d.b) > 0 && !d.failed; {
 		id := d.txnID()
-		if x, ok := p.txns.outcomes.get(id); ok && x.commit && (across || !x.open) {
+		if x, ok := cutmap.Get(&p.txns.outcomes, id); ok && x.commit && (across || !x.open) {
 			p.txns.times(&x).Delete(id.at(x.until))
-			p.txns.outcomes.remove(id)
+			cutmap.Delete(&p.txns.outcomes, id)
 		}
 	}
 }

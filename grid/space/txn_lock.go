@@ -2,6 +2,7 @@ package space
 
 import (
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // holds reports whether a prepared transaction has locked a key.
@@ -53,7 +54,7 @@ func (p *Partition) guarded(sp *entries, kind Kind, value []byte) Code {
 	if p.txns.guards == 0 {
 		return OK
 	}
-	for _, t := range p.txns.prepared.all() {
+	for _, t := range cutmap.All(&p.txns.prepared) {
 		for i := range t.guards {
 			if g := &t.guards[i]; g.space == sp.def.ID && g.parsed.matches(kind, value) {
 				return CodeLocked
@@ -92,7 +93,7 @@ func (p *Partition) prepareCheckMatch(sp *entries, o *Op) Code {
 		return CodeConflict
 	}
 	coming := false
-	for _, x := range p.txns.prepared.all() {
+	for _, x := range cutmap.All(&p.txns.prepared) {
 		for i := range x.keys {
 			k := &x.keys[i]
 			if !k.write || !k.exists || k.space != id {
@@ -127,7 +128,7 @@ func (p *Partition) free(t *preparedTxn) bool {
 
 // addTxn registers a prepared transaction and takes its locks, which are free.
 func (p *Partition) addTxn(t *preparedTxn) {
-	p.txns.prepared.set(t.id, t)
+	cutmap.Set(&p.txns.prepared, t.id, t)
 	p.txns.asks.Insert(t.id.at(t.asks))
 	p.txns.bytes += t.bytes
 	p.txns.guards += len(t.guards)
@@ -153,7 +154,7 @@ func (p *Partition) addTxn(t *preparedTxn) {
 
 // removeTxn forgets a prepared transaction and gives its locks back.
 func (p *Partition) removeTxn(t *preparedTxn) {
-	p.txns.prepared.remove(t.id)
+	cutmap.Delete(&p.txns.prepared, t.id)
 	p.txns.asks.Delete(t.id.at(t.asks))
 	p.txns.bytes -= t.bytes
 	p.txns.guards -= len(t.guards)
@@ -194,7 +195,7 @@ func (p *Partition) leased(k *preparedKey) (*entries, arena.Record, bool) {
 // dropLocks takes a space out of all prepared transactions: what they would do
 // to it is gone with it.
 func (p *Partition) dropLocks(id ID) {
-	for _, old := range p.txns.prepared.all() {
+	for _, old := range cutmap.All(&p.txns.prepared) {
 		// An image may have the old one.
 		changed := *old
 		t := &changed
@@ -219,7 +220,7 @@ func (p *Partition) dropLocks(id ID) {
 			}
 		}
 		t.keys, t.guards = keys, guards
-		p.txns.prepared.set(t.id, t)
+		cutmap.Set(&p.txns.prepared, t.id, t)
 	}
 }
 

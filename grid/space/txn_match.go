@@ -3,6 +3,8 @@ package space
 import (
 	"bytes"
 	"slices"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // A prepared transaction may be committed, and visible in other partitions. This file finds those whose outcome
@@ -17,7 +19,7 @@ func (p *Partition) PreparedWriters(id ID, key []byte, f *Filter) (writers []Txn
 	affects := func(k preparedKey) bool {
 		return k.write && (k.space == id || id == 0) && (bytes.Equal(k.key, key) || key == nil && k.matchesEither(p.space(k.space), &f.f))
 	}
-	for txn, t := range p.txns.prepared.all() {
+	for txn, t := range cutmap.All(&p.txns.prepared) {
 		if slices.ContainsFunc(t.keys, affects) {
 			writers = append(writers, txn)
 		}
@@ -34,7 +36,7 @@ func (p *Partition) anyLocked(sp *entries, is func(*preparedKey) bool) bool {
 	if len(p.txns.locks) == 0 {
 		return false
 	}
-	for _, t := range p.txns.prepared.all() {
+	for _, t := range cutmap.All(&p.txns.prepared) {
 		for i := range t.keys {
 			if k := &t.keys[i]; k.space == sp.def.ID && is(k) {
 				return true

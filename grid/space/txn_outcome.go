@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
@@ -30,7 +31,7 @@ func (p *Partition) decide(o *Op, r *Result) Code {
 	if o.Flags&FlagSettled != 0 {
 		return p.settleTxn(o)
 	}
-	x, ok := p.txns.outcomes.get(o.Txn)
+	x, ok := cutmap.Get(&p.txns.outcomes, o.Txn)
 	if ok {
 		r.Count = boolInt(x.commit)
 		return OK
@@ -49,7 +50,7 @@ func (p *Partition) decide(o *Op, r *Result) Code {
 		return OK
 	case until > p.clock.Add(maxHorizon):
 		return CodeInvalid
-	case p.txns.outcomes.len() >= maxOutcomes:
+	case cutmap.Len(&p.txns.outcomes) >= maxOutcomes:
 		return CodeFull
 	}
 	p.setOutcome(o.Txn, outcome{commit: commit, open: commit, until: until, participants: participants})
@@ -61,7 +62,7 @@ func (p *Partition) decide(o *Op, r *Result) Code {
 // stays for Lease after the transaction's time, for clients that do not know what
 // became of it: who asks within that is never told that it was not committed.
 func (p *Partition) settleTxn(o *Op) Code {
-	x, ok := p.txns.outcomes.get(o.Txn)
+	x, ok := cutmap.Get(&p.txns.outcomes, o.Txn)
 	switch {
 	case !ok || !x.commit:
 		return CodeUnprepared
@@ -73,15 +74,15 @@ func (p *Partition) settleTxn(o *Op) Code {
 }
 
 func (p *Partition) setOutcome(id TxnID, x outcome) {
-	if old, ok := p.txns.outcomes.get(id); ok {
+	if old, ok := cutmap.Get(&p.txns.outcomes, id); ok {
 		p.txns.times(&old).Delete(id.at(old.until))
 	}
 	p.txns.times(&x).Insert(id.at(x.until))
-	p.txns.outcomes.set(id, x)
+	cutmap.Set(&p.txns.outcomes, id, x)
 }
 
 // times returns the set that an outcome belongs to.
-func (t *transactions) times(x *outcome) *pairtree.Set[pairtree.Triple] {
+func (t *transactions) times(x *outcome) *pairtree.Triples {
 	if x.open {
 		return &t.open
 	}
@@ -94,7 +95,7 @@ func (t TxnID) at(m Time) pairtree.Triple {
 }
 
 // due calls fn for at most limit of the transactions of a set whose moment has come.
-func due(set *pairtree.Set[pairtree.Triple], now Time, limit int, fn func(TxnID)) {
+func due(set *pairtree.Triples, now Time, limit int, fn func(TxnID)) {
 	if limit <= 0 {
 		return
 	}
@@ -116,7 +117,7 @@ func (p *Partition) forgetOutcomes() {
 			return
 		}
 		p.txns.ends.Delete(end)
-		p.txns.outcomes.remove(TxnID{Session: SessionID(end[1]), Number: end[2]})
+		cutmap.Delete(&p.txns.outcomes, TxnID{Session: SessionID(end[1]), Number: end[2]})
 	}
 }
 
@@ -135,7 +136,7 @@ type LapsedTxn struct {
 func (p *Partition) Lapsed(now Time, limit int) []LapsedTxn {
 	var lapsed []LapsedTxn
 	due(&p.txns.asks, now, limit, func(id TxnID) {
-		t, _ := p.txns.prepared.get(id)
+		t, _ := cutmap.Get(&p.txns.prepared, id)
 		lapsed = append(lapsed, LapsedTxn{t.id, t.home, t.until})
 	})
 	return lapsed
@@ -156,7 +157,7 @@ type UnsettledTxn struct {
 func (p *Partition) Unsettled(now Time, limit int) []UnsettledTxn {
 	var open []UnsettledTxn
 	due(&p.txns.open, now, limit, func(id TxnID) {
-		x, _ := p.txns.outcomes.get(id)
+		x, _ := cutmap.Get(&p.txns.outcomes, id)
 		open = append(open, UnsettledTxn{id, slices.Clone(x.participants)})
 	})
 	return open
@@ -194,25 +195,25 @@ func (d *decoder) partitions() (ids []PartitionID) {
 
 // frozenTxns is what an image has of transactions.
 type frozenTxns struct {
-	prepared frozenMap[TxnID, *preparedTxn]
-	outcomes frozenMap[TxnID, outcome]
+	prepared cutmap.Frozen[TxnID, *preparedTxn]
+	outcomes cutmap.Frozen[TxnID, outcome]
 }
 
 func (t *transactions) freeze() frozenTxns {
-	return frozenTxns{prepared: t.prepared.freeze(), outcomes: t.outcomes.freeze()}
+	return frozenTxns{prepared: cutmap.Freeze(&t.prepared), outcomes: cutmap.Freeze(&t.outcomes)}
 }
 
 // encode returns all transactions in a form that depends on nothing but them.
 func (t *frozenTxns) encode() (dst []byte) {
-	if t.prepared.length == 0 && t.outcomes.length == 0 {
+	if cutmap.FrozenLen(&t.prepared) == 0 && cutmap.FrozenLen(&t.outcomes) == 0 {
 		return dst
 	}
-	dst = binary.AppendUvarint(dst, uint64(t.prepared.length))
-	for _, x := range t.prepared.sorted(TxnID.compare) {
+	dst = binary.AppendUvarint(dst, uint64(cutmap.FrozenLen(&t.prepared)))
+	for _, x := range cutmap.Sorted(&t.prepared, TxnID.compare) {
 		dst = x.append(dst)
 	}
-	dst = binary.AppendUvarint(dst, uint64(t.outcomes.length))
-	for id, x := range t.outcomes.sorted(TxnID.compare) {
+	dst = binary.AppendUvarint(dst, uint64(cutmap.FrozenLen(&t.outcomes)))
+	for id, x := range cutmap.Sorted(&t.outcomes, TxnID.compare) {
 		dst = appendTxnID(dst, id)
 		dst = append(dst, boolByte(x.commit)|boolByte(x.open)<<1)
 		dst = binary.AppendUvarint(dst, uint64(x.until))
@@ -328,7 +329,7 @@ func (d *decoder) preparedTxn() *preparedTxn {
 // none is prepared here and every commit decided here is known to be finished. Only the
 // goroutine that applies may call it.
 func (p *Partition) Unfinished() []byte {
-	if p.txns.prepared.len() == 0 && p.txns.open.Len() == 0 {
+	if cutmap.Len(&p.txns.prepared) == 0 && p.txns.open.Len() == 0 {
 		return nil
 	}
 	frozen := p.txns.freeze()
@@ -398,7 +399,7 @@ func (p *Partition) lockable(t *preparedTxn) bool {
 		var version Seq
 		if r, ok := sp.table.Get(k.key); ok {
 			version = Seq(r.Version())
-			if c, held := p.claims.byNumber.get(k.claim); isHidden(r) && k.write && (!held || c.space != k.space || c.order != r.Order()) {
+			if c, held := cutmap.Get(&p.claims.byNumber, k.claim); isHidden(r) && k.write && (!held || c.space != k.space || c.order != r.Order()) {
 				return false
 			}
 		}

@@ -1,6 +1,10 @@
 package space
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
+)
 
 // From LevelSharedCalls on, several calls of handlers may share one commit, whose own identity is that of their coordinator.
 // The commit has an OpRespond for each call, in the call's partition and with its identity. That operation fails if the
@@ -100,7 +104,7 @@ func (s *sharedReplies) add(t *sessions, r sharedReply) Code {
 		r.places = max(r.places, r.call.Sequence-r.end+1)
 	}
 	s.places += r.places
-	if uint64(t.places)+s.places > maxAnswers-maxWindow || t.byID.len()+s.sessions >= maxSessions {
+	if uint64(t.places)+s.places > maxAnswers-maxWindow || cutmap.Len(&t.byID)+s.sessions >= maxSessions {
 		return CodeFull
 	}
 	s.list = append(s.list, r)

@@ -1,10 +1,12 @@
 package space
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 	"github.com/spacegrid/spacegrid/grid/space/internal/pairtree"
 )
 
@@ -27,12 +29,12 @@ type waits struct {
 	seed    maphash.Seed
 	place   uint64 // of the last waiter that came
 	bytes   int
-	byPlace cutMap[uint64, *waiter]
+	byPlace cutmap.Map[uint64, *waiter]
 	ends    pairtree.Tree // (due, place)
 	spaces  map[ID]*lines // of the spaces that somebody waits in
 	// parked has the places of the waiters that are offered nothing until their
 	// commands are repeated: see waiting_confirm.go.
-	parked cutMap[uint64, struct{}]
+	parked cutmap.Map[uint64, struct{}]
 
 	resumed     *waiter // from resume to wait, within one Apply
 	orphanHolds []TxnID // of parked waiters that have ended; empty between commands
@@ -68,7 +70,7 @@ type Grant struct {
 // beginWaits makes the table of a new partition.
 func (p *Partition) beginWaits() {
 	p.waits = waits{
-		seed: p.seed, byPlace: newCutMap[uint64, *waiter](spreadNumber), parked: newCutMap[uint64, struct{}](spreadNumber), spaces: map[ID]*lines{},
+		seed: p.seed, byPlace: cutmap.New[uint64, *waiter](cutmap.SpreadNumber), parked: cutmap.New[uint64, struct{}](cutmap.SpreadNumber), spaces: map[ID]*lines{},
 	}
 	p.sessions.waits = &p.waits
 }
@@ -172,7 +174,7 @@ func (x *waiter) handOut(e *Entry) Op {
 func (p *Partition) mustWait(c *Command) Code {
 	w := &p.waits
 	o, _ := p.conformed(p.space(c.Ops[0].Space), &c.Ops[0]) // only writes can fail
-	if w.byPlace.len() >= maxWaiters || w.bytes+o.waitBytes() > maxWaiterBytes || p.sessions.waiting(c.Session) >= maxSessionWaiters {
+	if cutmap.Len(&w.byPlace) >= maxWaiters || w.bytes+o.waitBytes() > maxWaiterBytes || p.sessions.waiting(c.Session) >= maxSessionWaiters {
 		return CodeFull
 	}
 	if _, code := p.filter(o.Template, o.Predicate); code != OK {
@@ -208,7 +210,7 @@ func (p *Partition) wait(c *Command) {
 
 // of returns the lines of a space, or nil if nobody waits in it.
 func (w *waits) of(id ID) *lines {
-	if w.byPlace.len() == 0 {
+	if cutmap.Len(&w.byPlace) == 0 {
 		return nil
 	}
 	return w.spaces[id]
@@ -224,7 +226,7 @@ func (w *waits) add(x *waiter) {
 	}
 	in.join(w.seed, x)
 	w.place, x.due = max(w.place, x.place), x.end
-	w.byPlace.set(x.place, x)
+	cutmap.Set(&w.byPlace, x.place, x)
 	w.ends.Insert(uint64(x.due), x.place)
 	w.bytes += x.op.waitBytes()
 }
@@ -232,7 +234,7 @@ func (w *waits) add(x *waiter) {
 // remove takes a waiter out of its line.
 func (w *waits) remove(x *waiter) {
 	if w.isParked(x) {
-		w.parked.remove(x.place)
+		cutmap.Delete(&w.parked, x.place)
 		w.orphanHolds = append(w.orphanHolds, x.holdID())
 	} else {
 		x.line.unlink(x)
@@ -241,7 +243,7 @@ func (w *waits) remove(x *waiter) {
 	if in.leave(x); in.waiters == 0 {
 		delete(w.spaces, x.op.Space)
 	}
-	w.byPlace.remove(x.place)
+	cutmap.Delete(&w.byPlace, x.place)
 	w.ends.Delete(uint64(x.due), x.place)
 	w.bytes -= x.op.waitBytes()
 }
@@ -278,7 +280,7 @@ func (p *Partition) lapse() {
 		if !ok || Time(end) > p.clock {
 			return
 		}
-		x, _ := p.waits.byPlace.get(place)
+		x, _ := cutmap.Get(&p.waits.byPlace, place)
 		p.endWait(x, CodeNotFound)
 	}
 }
@@ -288,8 +290,8 @@ func (p *Partition) endWaitsIn(id ID) {
 	if p.waits.of(id) == nil {
 		return
 	}
-	all := p.waits.byPlace.freeze()
-	for _, x := range all.sorted(compareNumbers) {
+	all := cutmap.Freeze(&p.waits.byPlace)
+	for _, x := range cutmap.Sorted(&all, cmp.Compare) {
 		if x.op.Space == id {
 			p.endWait(x, CodeNoSpace)
 		}
@@ -347,19 +349,19 @@ func (p *Partition) refused(code Code) Reply {
 // frozenWaits is the table of an image.
 type frozenWaits struct {
 	place   uint64
-	byPlace frozenMap[uint64, *waiter]
-	parked  frozenMap[uint64, struct{}]
+	byPlace cutmap.Frozen[uint64, *waiter]
+	parked  cutmap.Frozen[uint64, struct{}]
 }
 
 func (w *waits) freeze() frozenWaits {
-	return frozenWaits{w.place, w.byPlace.freeze(), w.parked.freeze()}
+	return frozenWaits{w.place, cutmap.Freeze(&w.byPlace), cutmap.Freeze(&w.parked)}
 }
 
 // encode returns all waiters in a form that depends on nothing but them.
 func (w *frozenWaits) encode() (dst []byte) {
 	dst = binary.AppendUvarint(dst, w.place)
-	dst = binary.AppendUvarint(dst, uint64(w.byPlace.length))
-	for place, x := range w.byPlace.sorted(compareNumbers) {
+	dst = binary.AppendUvarint(dst, uint64(cutmap.FrozenLen(&w.byPlace)))
+	for place, x := range cutmap.Sorted(&w.byPlace, cmp.Compare) {
 		// What places it in its line is the writer's; the rest never changes.
 		dst = binary.AppendUvarint(dst, place)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(x.session))
@@ -377,7 +379,7 @@ func (p *Partition) restoreWaits(b []byte) error {
 	d := decoder{b: b}
 	d.waiting(p)
 	d.parked(p)
-	if !d.done() || p.sessions.unattached != p.waits.byPlace.len() {
+	if !d.done() || p.sessions.unattached != cutmap.Len(&p.waits.byPlace) {
 		return &CorruptError{What: "export: waiting commands"}
 	}
 	p.sessions.unattached = 0

@@ -2,7 +2,10 @@ package space
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // Two-phase hand-out. A waiter is replicated state and outlives the process that
@@ -81,7 +84,7 @@ func (p *Partition) offerHeld(x *waiter, sp *entries, ops []Op) bool {
 		t.keys = append(t.keys, preparedKey{space: sp.def.ID, key: bytes.Clone(ops[i].Key), version: Seq(r.Version())})
 		t.bytes += len(ops[i].Key)
 	}
-	if p.txns.has(t.id) || p.txns.prepared.len() >= maxHolds ||
+	if p.txns.has(t.id) || cutmap.Len(&p.txns.prepared) >= maxHolds ||
 		len(p.txns.locks)+len(t.keys) > MaxLockedKeys || p.txns.bytes+t.bytes > maxPreparedBytes {
 		return false
 	}
@@ -106,7 +109,7 @@ func (p *Partition) park(x *waiter) {
 		return
 	}
 	_, a := p.sessions.answerOf(x)
-	w.parked.set(x.place, struct{}{})
+	cutmap.Set(&w.parked, x.place, struct{}{})
 	x.line.unlink(x)
 	w.ends.Delete(uint64(x.due), x.place)
 	x.due = a.deadline
@@ -114,7 +117,7 @@ func (p *Partition) park(x *waiter) {
 }
 
 func (w *waits) isParked(x *waiter) bool {
-	_, parked := w.parked.get(x.place)
+	_, parked := cutmap.Get(&w.parked, x.place)
 	return parked
 }
 
@@ -167,7 +170,7 @@ func (p *Partition) heldFor(x *waiter, keys []preparedKey) (ops []Op) {
 // releaseHold unlocks the entries of a hold, offers them again and returns their
 // keys; nil if there is no such hold.
 func (p *Partition) releaseHold(id TxnID) []preparedKey {
-	t, ok := p.txns.prepared.get(id)
+	t, ok := cutmap.Get(&p.txns.prepared, id)
 	if !ok {
 		return nil
 	}
@@ -187,7 +190,7 @@ func (p *Partition) releaseOrphanHolds() {
 // mayLockBy reports whether catching up to now may lock an entry for a waiter: a
 // claim or lease ends by then, which can make an entry available.
 func (p *Partition) mayLockBy(now Time) bool {
-	if p.waits.byPlace.len() == 0 {
+	if cutmap.Len(&p.waits.byPlace) == 0 {
 		return false
 	}
 	next := p.NextDeadline()
@@ -197,11 +200,11 @@ func (p *Partition) mayLockBy(now Time) bool {
 // appendParked appends the places of the parked waiters. Without any it appends
 // nothing, which is the format of the levels before LevelAtomic.
 func (w *frozenWaits) appendParked(dst []byte) []byte {
-	if w.parked.length == 0 {
+	if cutmap.FrozenLen(&w.parked) == 0 {
 		return dst
 	}
-	dst = binary.AppendUvarint(dst, uint64(w.parked.length))
-	for place := range w.parked.sorted(compareNumbers) {
+	dst = binary.AppendUvarint(dst, uint64(cutmap.FrozenLen(&w.parked)))
+	for place := range cutmap.Sorted(&w.parked, cmp.Compare) {
 		dst = binary.AppendUvarint(dst, place)
 	}
 	return dst
@@ -213,7 +216,7 @@ func (d *decoder) parked(p *Partition) {
 		return
 	}
 	for range d.count(maxWaiters, 1) {
-		x, ok := p.waits.byPlace.get(d.uvarint())
+		x, ok := cutmap.Get(&p.waits.byPlace, d.uvarint())
 		if !ok || !x.op.confirms() {
 			d.fail()
 			return

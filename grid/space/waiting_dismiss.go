@@ -3,6 +3,8 @@ package space
 import (
 	"encoding/binary"
 	"iter"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // Waiter is a take or claim that stands in line.
@@ -23,13 +25,11 @@ type Waiter struct {
 // Waiters returns the commands that wait now, in no order. Only the goroutine that applies
 // may call it; any may go through what it returns.
 func (p *Partition) Waiters() iter.Seq[Waiter] {
-	all := p.waits.byPlace.freeze()
+	all := cutmap.Freeze(&p.waits.byPlace)
 	return func(yield func(Waiter) bool) {
-		for _, part := range all.parts {
-			for place, x := range part {
-				if !yield(Waiter{place, x.op.Target, x.op.Code, x.op.Space, x.op.Key, x.session, x.sequence}) {
-					return
-				}
+		for place, x := range cutmap.FrozenAll(&all) {
+			if !yield(Waiter{place, x.op.Target, x.op.Code, x.op.Space, x.op.Key, x.session, x.sequence}) {
+				return
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func (p *Partition) applyDismiss(o *Op) Code {
 		return CodeInvalid
 	}
 	for _, place := range places {
-		if x, ok := p.waits.byPlace.get(place); ok {
+		if x, ok := cutmap.Get(&p.waits.byPlace, place); ok {
 			p.endWait(x, CodeCancelled)
 		}
 	}

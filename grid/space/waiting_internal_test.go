@@ -3,6 +3,8 @@ package space
 import (
 	"bytes"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/grid/space/internal/cutmap"
 )
 
 // FuzzRestoreWaits: the table of waiting commands that an export holds is refused
@@ -58,7 +60,7 @@ func FuzzRestoreWaits(f *testing.F) {
 		q.Apply(2, &c)
 		tick := TickCommand()
 		q.Apply(1000, &tick)
-		if n := q.waits.byPlace.len(); n != 0 {
+		if n := cutmap.Len(&q.waits.byPlace); n != 0 {
 			t.Fatalf("%d wait for good", n)
 		}
 	})

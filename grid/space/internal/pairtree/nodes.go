@@ -17,7 +17,7 @@ const (
 	chunkNodes = 64
 )
 
-// Key is a member of a Set: two numbers or three, the first weighing most.
+// Key is a member of a set: two numbers or three, the first weighing most.
 type Key interface{ ~[2]uint64 | ~[3]uint64 }
 
 // Pair is a member of a Tree.
@@ -65,16 +65,16 @@ type pool[N any] struct {
 	free   []uint32
 }
 
-// at returns a node. The pointer is good until the next add.
-func (p *pool[N]) at(id uint32) *N { return &p.chunks[id/chunkNodes][id%chunkNodes] }
+// node returns a node. The pointer is good until the next allocate.
+func node[N any](p *pool[N], id uint32) *N { return &p.chunks[id/chunkNodes][id%chunkNodes] }
 
-// add returns the number of a node with no content.
-func (p *pool[N]) add() uint32 {
+// allocate returns the number of a node with no content.
+func allocate[N any](p *pool[N]) uint32 {
 	if last := len(p.free) - 1; last >= 0 {
 		id := p.free[last]
 		p.free = p.free[:last]
 		var zero N
-		*p.at(id) = zero
+		*node(p, id) = zero
 		return id
 	}
 	if p.made == none {
@@ -98,10 +98,10 @@ func (p *pool[N]) add() uint32 {
 	return id
 }
 
-func (p *pool[N]) drop(id uint32) { p.free = append(p.free, id) }
+func release[N any](p *pool[N], id uint32) { p.free = append(p.free, id) }
 
-// bytes returns what the pool has allocated.
-func (p *pool[N]) bytes() int {
+// allocated returns what the pool has allocated.
+func allocated[N any](p *pool[N]) int {
 	var zero N
 	nodes := 0
 	for _, chunk := range p.chunks {

@@ -11,7 +11,7 @@ import (
 // A set of triples is walked both ways, counted and searched like a sorted slice.
 func TestTriplesAreSorted(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		var set Set[Triple]
+		var set Triples
 		var sorted []Triple
 		width := rapid.SampledFrom([]uint64{1, 2, 40, 1 << 63}).Draw(rt, "width")
 		rnd := rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 0))
@@ -48,7 +48,7 @@ func TestTriplesAreSorted(t *testing.T) {
 	})
 }
 
-func checkWalks(rt *rapid.T, set *Set[Triple], sorted []Triple, low, high Triple, limit int) {
+func checkWalks(rt *rapid.T, set *Triples, sorted []Triple, low, high Triple, limit int) {
 	from, there := slices.BinarySearchFunc(sorted, low, compareTriples)
 	up := sorted[from:]
 	var got []Triple

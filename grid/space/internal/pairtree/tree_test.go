@@ -83,7 +83,7 @@ func audit(t *Tree) error {
 	var walk func(id uint32, level int, low, high *Pair) error
 	walk = func(id uint32, level int, low, high *Pair) error {
 		if level == t.height {
-			l := t.leaves.at(id)
+			l := node(&t.leaves, id)
 			leaves++
 			pairs += int(l.n)
 			chain = append(chain, id)
@@ -97,7 +97,7 @@ func audit(t *Tree) error {
 			}
 			return nil
 		}
-		b := t.branches.at(id)
+		b := node(&t.branches, id)
 		branches++
 		if b.n < 2 || b.n > fanout {
 			return fmt.Errorf("branch %d has %d children", id, b.n)
@@ -127,7 +127,7 @@ func audit(t *Tree) error {
 		if i+1 < len(chain) {
 			want = chain[i+1]
 		}
-		if got := t.leaves.at(id).next; got != want {
+		if got := node(&t.leaves, id).next; got != want {
 			return fmt.Errorf("leaf %d leads to %d, want %d", id, got, want)
 		}
 	}

@@ -1,6 +1,7 @@
-package space
+package cutmap
 
 import (
+	"cmp"
 	"maps"
 	"testing"
 
@@ -12,10 +13,10 @@ import (
 func TestCutMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type cut struct {
-			frozen frozenMap[Seq, int]
-			want   map[Seq]int
+			frozen Frozen[uint64, int]
+			want   map[uint64]int
 		}
-		m, model := newCutMap[Seq, int](spreadNumber), map[Seq]int{}
+		m, model := New[uint64, int](SpreadNumber), map[uint64]int{}
 		var cuts []cut
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "step") {
@@ -23,36 +24,36 @@ func TestCutMap(t *testing.T) {
 				from, n := rapid.IntRange(0, 3*cutWhole).Draw(t, "from"), rapid.IntRange(1, cutWhole).Draw(t, "n")
 				value := rapid.Int().Draw(t, "value")
 				for i := range n {
-					m.set(Seq(from+i), value)
-					model[Seq(from+i)] = value
+					Set(&m, uint64(from+i), value)
+					model[uint64(from+i)] = value
 				}
 			case 2:
 				from, n := rapid.IntRange(0, 3*cutWhole).Draw(t, "from"), rapid.IntRange(1, 3*cutWhole).Draw(t, "n")
 				for i := range n {
-					m.remove(Seq(from + i))
-					delete(model, Seq(from+i))
+					Delete(&m, uint64(from+i))
+					delete(model, uint64(from+i))
 				}
 			case 3:
-				cuts = append(cuts, cut{m.freeze(), maps.Clone(model)})
+				cuts = append(cuts, cut{Freeze(&m), maps.Clone(model)})
 			}
-			if m.len() != len(model) || !maps.Equal(maps.Collect(m.all()), model) {
+			if Len(&m) != len(model) || !maps.Equal(maps.Collect(All(&m)), model) {
 				t.Fatal("the map is not what was put into it")
 			}
 			for k, v := range model {
-				if got, ok := m.get(k); !ok || got != v {
+				if got, ok := Get(&m, k); !ok || got != v {
 					t.Fatalf("%d is %d, %v", k, got, ok)
 				}
 			}
 		}
 		for _, c := range cuts {
-			got, last := map[Seq]int{}, -1
-			for k, v := range c.frozen.sorted(compareNumbers) {
+			got, last := map[uint64]int{}, -1
+			for k, v := range Sorted(&c.frozen, cmp.Compare) {
 				if int(k) <= last {
 					t.Fatalf("%d comes after %d", k, last)
 				}
 				got[k], last = v, int(k)
 			}
-			if c.frozen.length != len(c.want) || !maps.Equal(got, c.want) {
+			if FrozenLen(&c.frozen) != len(c.want) || !maps.Equal(got, c.want) {
 				t.Fatal("what was cut has changed")
 			}
 		}
@@ -61,9 +62,9 @@ func TestCutMap(t *testing.T) {
 
 // An empty map costs next to nothing, also after it was large.
 func TestAnEmptyCutMapIsSmall(t *testing.T) {
-	m := newCutMap[Seq, int](spreadNumber)
+	m := New[uint64, int](SpreadNumber)
 	for i := range 2 * cutWhole {
-		m.set(Seq(i), i)
+		Set(&m, uint64(i), i)
 	}
 	if len(m.shards) != cutShards {
 		t.Fatalf("%d parts", len(m.shards))
@@ -76,7 +77,7 @@ func TestAnEmptyCutMapIsSmall(t *testing.T) {
 		t.Errorf("%d of numbers in a row are in one part, %d would be even", most, even)
 	}
 	for i := range 2 * cutWhole {
-		m.remove(Seq(i))
+		Delete(&m, uint64(i))
 	}
 	if len(m.shards) != 1 {
 		t.Errorf("%d parts", len(m.shards))
