@@ -174,7 +174,7 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, scrapeTimeout)
 	defer cancel()
-	said, err := s.scraped.Get(ctx, overview.Fresh, func() scrapeResult { return s.scrape(ctx) })
+	said, err := overview.RationedValue(ctx, s.scraped, overview.Fresh, func() scrapeResult { return s.scrape(ctx) })
 	if err != nil {
 		return
 	}

@@ -102,7 +102,7 @@ func (m *Monitor) Run(ctx context.Context) {
 // Sample returns what this member says of itself. It fails only if ctx ends. The caller must not
 // change the result.
 func (m *Monitor) Sample(ctx context.Context) (*Sample, error) {
-	return m.sample.Get(ctx, Fresh, func() *Sample {
+	return RationedValue(ctx, m.sample, Fresh, func() *Sample {
 		s := m.source.Sample()
 		s.Limits, s.Admission = m.Limits.Read(), new(m.Admission.Status())
 		m.Ages.sweep()
@@ -127,7 +127,7 @@ func (m *Monitor) Sample(ctx context.Context) (*Sample, error) {
 // View returns the grid as this member sees it. It waits a second for members that do not answer,
 // and fails only if ctx ends. The caller must not change the result.
 func (m *Monitor) View(ctx context.Context) (*View, error) {
-	return m.view.Get(ctx, max(Fresh, time.Duration(m.members.Load())*time.Second/asksPerSecond), m.gather)
+	return RationedValue(ctx, m.view, max(Fresh, time.Duration(m.members.Load())*time.Second/asksPerSecond), m.gather)
 }
 
 // Waiting says why there is no cluster yet, "" if there is one. It asks nobody.

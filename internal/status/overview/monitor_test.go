@@ -244,7 +244,7 @@ func TestRationHoldsAgainstAFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, made := NewRationed[time.Time](), 0
 		for range 1000 {
-			if at, _ := r.Get(t.Context(), time.Second, func() time.Time { made++; return time.Now() }); time.Since(at) > time.Second {
+			if at, _ := RationedValue(t.Context(), r, time.Second, func() time.Time { made++; return time.Now() }); time.Since(at) > time.Second {
 				t.Fatalf("a value is %s old", time.Since(at))
 			}
 			time.Sleep(10 * time.Millisecond)

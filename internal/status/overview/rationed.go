@@ -22,10 +22,12 @@ type Rationed[T any] struct {
 // NewRationed returns a Rationed that has made nothing yet.
 func NewRationed[T any]() *Rationed[T] { return &Rationed[T]{turn: make(chan struct{}, 1)} }
 
-// Get returns a value that is no older than every, and calls produce once in that time on
+// RationedValue returns a value that is no older than every, and calls produce once in that time on
 // average, never concurrently. It fails if ctx ends while it waits for another caller's produce.
 // Callers share the value and must not change it.
-func (r *Rationed[T]) Get(ctx context.Context, every time.Duration, produce func() T) (value T, err error) {
+//
+// As a method it would be compiled again in every package that reaches a [Monitor].
+func RationedValue[T any](ctx context.Context, r *Rationed[T], every time.Duration, produce func() T) (value T, err error) {
 	before := r.made.Load()
 	select {
 	case r.turn <- struct{}{}:
