@@ -20,6 +20,11 @@ func (s *Pairs) First(from Pair) (Pair, bool) { return first(&s.set, from) }
 func (s *Pairs) Count(low, high Pair, limit int) int { return count(&s.set, low, high, limit) }
 
 // AscendFrom calls fn with the keys at or above from, in order, until fn returns false.
+//
+// It is not inlined: escape analysis skips a generic function that a package reaches only by inlining, so fn would
+// escape to the heap.
+//
+//go:noinline
 func (s *Pairs) AscendFrom(from Pair, fn func(Pair) bool) { ascendFrom(&s.set, from, fn) }
 
 // Insert adds a key and reports whether it was not there yet.

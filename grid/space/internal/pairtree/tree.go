@@ -17,7 +17,7 @@ func (t *Tree) Min() (hi, lo uint64, ok bool) {
 // AscendFrom calls fn with the pairs at or above (hi, lo) in order, until fn
 // returns false.
 func (t *Tree) AscendFrom(hi, lo uint64, fn func(hi, lo uint64) bool) {
-	ascendFrom(&t.set, Pair{hi, lo}, func(p Pair) bool { return fn(p[0], p[1]) })
+	t.Pairs.AscendFrom(Pair{hi, lo}, func(p Pair) bool { return fn(p[0], p[1]) })
 }
 
 // Insert adds a pair and reports whether it was not there yet.

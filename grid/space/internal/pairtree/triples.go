@@ -19,9 +19,15 @@ func (s *Triples) First(from Triple) (Triple, bool) { return first(&s.set, from)
 func (s *Triples) Count(low, high Triple, limit int) int { return count(&s.set, low, high, limit) }
 
 // AscendFrom calls fn with the keys at or above from, in order, until fn returns false.
+// It is not inlined, for the reason given at [Pairs.AscendFrom].
+//
+//go:noinline
 func (s *Triples) AscendFrom(from Triple, fn func(Triple) bool) { ascendFrom(&s.set, from, fn) }
 
 // DescendFrom calls fn with the keys at or below from, highest first, until fn returns false.
+// It is not inlined, for the reason given at [Pairs.AscendFrom].
+//
+//go:noinline
 func (s *Triples) DescendFrom(from Triple, fn func(Triple) bool) { descendFrom(&s.set, from, fn) }
 
 // Insert adds a key and reports whether it was not there yet.
