@@ -265,6 +265,10 @@ func (g *Grid) count(ctx context.Context, def *space.Definition, f Filter) (int6
 // Count returns the number of entries that match a filter. A nil filter counts all entries without
 // scanning them. See [Grid.Count].
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
+	return s.core().count(ctx, f)
+}
+
+func (s *spaceCore) count(ctx context.Context, f Filter) (int64, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
@@ -279,6 +283,10 @@ func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
 //
 // Paths use the names in the tags. See [Grid.Aggregate].
 func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
+	return s.core().aggregate(ctx, f, parts)
+}
+
+func (s *spaceCore) aggregate(ctx context.Context, f Filter, parts []Aggregation) (*AggregateResult, error) {
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
@@ -288,7 +296,7 @@ func (s *Space[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation
 
 // checkedColumns adds to the parts of an aggregate a check that refuses to rank or add a field whose
 // stored form would give a wrong answer.
-func (s *Space[T]) checkedColumns(parts []Aggregation) []Aggregation {
+func (s *spaceCore) checkedColumns(parts []Aggregation) []Aggregation {
 	if !s.codec.Converts {
 		return parts
 	}

@@ -50,14 +50,19 @@ func AllowScan() WriteOption {
 // If the change succeeds but the entry does not decode into T, the error is an [*UnfitError], and
 // Changed still holds the new version.
 func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Changed[T], error) {
-	if err := s.checkOpen(); err != nil {
-		return Changed[T]{}, err
-	}
-	e, err := s.g.change(ctx, &s.def, s.keyArgument(key), s.codec.KeyField, s.checked(parts))
+	c := s.core()
+	e, err := c.change(ctx, key, parts)
 	if err != nil {
 		return Changed[T]{}, err
 	}
-	return s.codec.Changed(e.Value, e.Version, e.Fields)
+	return typed.DecodeChanged[T](&c.codec, e.Value, e.Version, e.Fields)
+}
+
+func (s *spaceCore) change(ctx context.Context, key any, parts []ChangePart) (Changed[Entry], error) {
+	if err := s.checkOpen(); err != nil {
+		return Changed[Entry]{}, err
+	}
+	return s.g.change(ctx, &s.def, s.keyArgument(key), s.codec.KeyField, s.checked(parts))
 }
 
 // ChangeMatch changes up to limit entries that match a filter, each once and as [Space.Change]
@@ -69,15 +74,16 @@ func (s *Space[T]) Change(ctx context.Context, key any, parts ...ChangePart) (Ch
 // changed entries are returned with [ErrPartial] or [ErrIndeterminate]. Use [Grid.Transact] to
 // change all or nothing.
 func (s *Space[T]) ChangeMatch(ctx context.Context, f Filter, limit int, parts ...ChangePart) ([]Changed[T], error) {
+	c := s.core()
+	es, err := c.changeMatch(ctx, f, limit, parts)
+	return typed.DecodeAllChanged[T](&c.codec, es, err)
+}
+
+func (s *spaceCore) changeMatch(ctx context.Context, f Filter, limit int, parts []ChangePart) ([]Entry, error) {
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
-	es, err := s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
-	list, unfit := s.codec.ChangedAll(es)
-	if unfit != nil {
-		err = errors.Join(err, unfit)
-	}
-	return list, err
+	return s.g.changeMatch(ctx, &s.typed, s.bound(f), limit, s.checked(parts))
 }
 
 // Change changes the entry under a key of a space, as [Space.Change] does.

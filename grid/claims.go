@@ -23,19 +23,27 @@ type Held[T any] struct {
 
 // Claim claims the entry under a key, or returns ErrNotFound: see [Grid.Claim].
 func (s *Space[T]) Claim(ctx context.Context, key any, o ClaimOptions) (*Held[T], error) {
+	c := s.core()
+	claim, err := c.claim(ctx, key, o)
+	return held[T](ctx, c, claim, err)
+}
+
+func (s *spaceCore) claim(ctx context.Context, key any, o ClaimOptions) (*Claim, error) {
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
-	c, err := s.g.Claim(ctx, s.def.Name, s.keyArgument(key), o)
-	if err != nil {
-		return nil, err
-	}
-	return s.held(ctx, c)
+	return s.g.Claim(ctx, s.def.Name, s.keyArgument(key), o)
 }
 
 // ClaimMatch claims one entry that matches a filter, or returns ErrNotFound: see [Grid.ClaimMatch].
 // ClaimOptions.Limit is ignored.
 func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*Held[T], error) {
+	c := s.core()
+	claim, err := c.claimMatch(ctx, f, o)
+	return held[T](ctx, c, claim, err)
+}
+
+func (s *spaceCore) claimMatch(ctx context.Context, f Filter, o ClaimOptions) (*Claim, error) {
 	if err := s.checkOpen(); err != nil {
 		return nil, err
 	}
@@ -44,17 +52,27 @@ func (s *Space[T]) ClaimMatch(ctx context.Context, f Filter, o ClaimOptions) (*H
 	if err != nil {
 		return nil, err
 	}
-	return s.held(ctx, cs[0])
+	return cs[0], nil
 }
 
-// held decodes the value of a claimed entry, or releases the entry if that fails.
-func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
-	h := &Held[T]{Claim: c}
-	err := s.codec.Decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, &h.Value)
+// held adds its value to the result of a claim, or passes on its error.
+func held[T any](ctx context.Context, s *spaceCore, c *Claim, err error) (*Held[T], error) {
 	if err != nil {
-		return nil, errors.Join(typed.Released(c.Entry, err), c.Nack(ctx, NackOptions{Delay: unfitDelay}))
+		return nil, err
+	}
+	h := &Held[T]{Claim: c}
+	if err := s.decodeClaimed(ctx, c, &h.Value); err != nil {
+		return nil, err
 	}
 	return h, nil
+}
+
+// decodeClaimed fills v from a claimed entry, or releases the entry if that fails.
+func (s *spaceCore) decodeClaimed(ctx context.Context, c *Claim, v any) error {
+	if err := s.codec.Decode(space.Entry{Value: c.Entry.Value, Kind: c.Entry.Kind}, v); err != nil {
+		return errors.Join(typed.Released(c.Entry, err), c.Nack(ctx, NackOptions{Delay: unfitDelay}))
+	}
+	return nil
 }
 
 // Claims is a consumer loop: it claims entries that match a filter and yields them one at a time,
@@ -77,26 +95,30 @@ func (s *Space[T]) held(ctx context.Context, c *Claim) (*Held[T], error) {
 // An entry that does not decode into T is reported as an [*UnfitError], and the loop may continue.
 // Any other error, including the end of ctx, ends the iteration.
 func (s *Space[T]) Claims(ctx context.Context, f Filter, o ClaimOptions) iter.Seq2[*Held[T], error] {
-	o.Wait = cmp.Or(o.Wait, Forever)
 	return func(yield func(*Held[T], error) bool) {
-		if err := s.checkOpen(); err != nil {
+		c := s.core()
+		c.claims(ctx, f, o, func(claim *Claim, err error) bool { return yield(held[T](ctx, c, claim, err)) })
+	}
+}
+
+func (s *spaceCore) claims(ctx context.Context, f Filter, o ClaimOptions, yield func(*Claim, error) bool) {
+	if err := s.checkOpen(); err != nil {
+		yield(nil, err)
+		return
+	}
+	o.Wait = cmp.Or(o.Wait, Forever)
+	for {
+		cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
+		if errors.Is(err, ErrNotFound) {
+			return
+		}
+		if err != nil {
+			s.g.releaseClaims(ctx, cs)
 			yield(nil, err)
 			return
 		}
-		for {
-			cs, err := s.g.claimMatch(ctx, &s.typed, s.bound(f), o)
-			if errors.Is(err, ErrNotFound) {
-				return
-			}
-			if err != nil {
-				s.g.releaseClaims(ctx, cs)
-				yield(nil, err)
-				return
-			}
-			for i, c := range cs {
-				if yield(s.held(ctx, c)) {
-					continue
-				}
+		for i, c := range cs {
+			if !yield(c, nil) {
 				s.g.releaseClaims(ctx, cs[i+1:])
 				return
 			}

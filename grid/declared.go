@@ -32,7 +32,7 @@ func (g *Grid) validateOp(op *space.Op) error {
 }
 
 // entry encodes a value for writing. stored are the fields that it was read from, or nil.
-func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
+func (s *spaceCore) entry(v any, stored []byte) (Entry, error) {
 	if err := s.checkOpen(); err != nil {
 		return Entry{}, err
 	}
@@ -40,7 +40,7 @@ func (s *Space[T]) entry(v *T, stored []byte) (Entry, error) {
 }
 
 // current returns the current definition of the space, or nil if it was dropped or is not open.
-func (s *Space[T]) current() *space.Definition {
+func (s *spaceCore) current() *space.Definition {
 	if s.g == nil {
 		return nil
 	}

@@ -36,34 +36,39 @@ type Eventual[T any] struct {
 // While it is open, all operations of the Grid on the space's entries are local, also those through
 // a [Space] or a [Batch]. On a member they always are.
 func OpenEventual[T any](ctx context.Context, g *Grid, name string) (*Eventual[T], error) {
-	v, err := keptOpen(ctx, func(ctx context.Context) (*View[T], error) { return openEventual[T](ctx, g, name) })
+	core, err := openEventualCore(ctx, name, func(ctx context.Context) (anySpace, error) {
+		return openSpace[T](ctx, g, name, SpaceOptions{}, space.Eventual)
+	})
 	if err != nil {
 		return nil, err
 	}
-	return &Eventual[T]{*v}, nil
+	return &Eventual[T]{View[T]{opened: core}}, nil
 }
 
-func openEventual[T any](ctx context.Context, g *Grid, name string) (*View[T], error) {
-	s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Eventual)
-	if err != nil {
-		return nil, err
-	}
-	if s.def.Mode != space.Eventual {
-		return nil, &cluster.Error{
-			Code:   cluster.CodeSpaceConflict,
-			Detail: fmt.Sprintf("space %q is %s, not eventual, and the mode is fixed when a space is created", name, s.def.Mode),
+// openEventualCore is openViewCore for a space that must be eventual.
+func openEventualCore(ctx context.Context, name string, open func(context.Context) (anySpace, error)) (*viewCore, error) {
+	return openViewCore(ctx, ViewOptions{MaxStale: Forever}, func(ctx context.Context) (anySpace, error) {
+		s, err := open(ctx)
+		if err != nil {
+			return nil, err
 		}
-	}
-	return s.openView(ctx, ViewOptions{MaxStale: Forever})
+		if mode := s.core().def.Mode; mode != space.Eventual {
+			return nil, &cluster.Error{
+				Code:   cluster.CodeSpaceConflict,
+				Detail: fmt.Sprintf("space %q is %s, not eventual, and the mode is fixed when a space is created", name, mode),
+			}
+		}
+		return s, nil
+	})
 }
 
 // Write stores a value under its key. The options are [WithLease] and [KeepLease].
 func (e *Eventual[T]) Write(ctx context.Context, v T, options ...WriteOption) error {
-	open := e.view.now()
+	open := e.view.core()
 	if err := open.checkOpen(); err != nil {
 		return err
 	}
-	_, err := open.space.Write(ctx, v, options...)
+	_, err := open.space.write(ctx, &v, options)
 	return err
 }
 
@@ -72,32 +77,31 @@ func (e *Eventual[T]) Write(ctx context.Context, v T, options ...WriteOption) er
 // journal. A Read followed by a Write has no such promise: a write that arrives between the two is
 // overwritten like any earlier one.
 func (e *Eventual[T]) Update(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
-	v := e.view.now()
+	v := e.view.core()
 	if err := v.checkOpen(); err != nil {
 		return err
 	}
-	return v.space.UpdateWith(ctx, key, change, options...)
+	return v.space.update(ctx, key, func(value any) error { return change(value.(*T)) }, options)
 }
 
 // Change applies mutations to the entry under a key, as [Space.Change] does. Without [OrCreate] it
 // returns ErrNotFound if this process sees no such entry.
 func (e *Eventual[T]) Change(ctx context.Context, key any, parts ...ChangePart) error {
-	v := e.view.now()
+	v := e.view.core()
 	if err := v.checkOpen(); err != nil {
 		return err
 	}
-	s := v.space
-	_, err := s.g.change(ctx, &s.def, s.keyArgument(key), s.codec.KeyField, s.checked(parts))
+	_, err := v.space.change(ctx, key, parts)
 	return err
 }
 
 // Delete removes the entry under a key, and reports whether this process saw one.
 func (e *Eventual[T]) Delete(ctx context.Context, key any) (bool, error) {
-	v := e.view.now()
+	v := e.view.core()
 	if err := v.checkOpen(); err != nil {
 		return false, err
 	}
-	return v.space.Delete(ctx, key)
+	return v.space.remove(ctx, key)
 }
 
 // Read returns the value under a key, with the pending writes that this process has, or ErrNotFound.
@@ -127,7 +131,7 @@ func (e *Eventual[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregat
 // then as durable as any acknowledged write. It fails with ErrUnavailable if ctx ends first, or after
 // 10 seconds if ctx has no deadline. The writes stay pending then, and must not be repeated.
 func (e *Eventual[T]) Sync(ctx context.Context) error {
-	v := e.view.now()
+	v := e.view.core()
 	if err := v.checkOpen(); err != nil {
 		return err
 	}

@@ -32,13 +32,17 @@ func (g *Grid) localMember() MemberID {
 // auto, it also works in a space without a table, from level 23 on: the ids then come from a replicated counter, start at 1
 // and are never given twice.
 func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
+	return s.core().drawID(ctx)
+}
+
+func (s *spaceCore) drawID(ctx context.Context) (int64, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
 	return s.nextID(ctx, nil, typed.IDWish{Counter: s.codec.Counts(s.current())})
 }
 
-func (s *Space[T]) nextID(ctx context.Context, near *space.PartitionID, wish typed.IDWish) (int64, error) {
+func (s *spaceCore) nextID(ctx context.Context, near *space.PartitionID, wish typed.IDWish) (int64, error) {
 	return s.g.handle.NextID(ctx, s.g.localMember(), s.def.Name, near, wish)
 }
 
@@ -46,13 +50,17 @@ func (s *Space[T]) nextID(ctx context.Context, near *space.PartitionID, wish typ
 // aborts leaves a gap, and the next attempt gets another id. Like [Tx.NewUUID], it prefers an id whose entry is stored on
 // the same members as the transaction's others. It skips no id for that, so it may return any.
 func (v TxSpace[T]) NextID() (int64, error) {
+	return v.s.core().in(v.tx).drawID()
+}
+
+func (v txSpaceCore) drawID() (int64, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return 0, err
 	}
 	return v.nextID(typed.IDWish{Counter: v.s.codec.Counts(v.s.current())})
 }
 
-func (v TxSpace[T]) nextID(wish typed.IDWish) (int64, error) {
+func (v txSpaceCore) nextID(wish typed.IDWish) (int64, error) {
 	ctx := v.tx.ctx
 	if v.tx.source.asGrid() == nil {
 		ctx = access.With(ctx, nil) // a handler has the member's rights

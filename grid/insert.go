@@ -15,6 +15,10 @@ import (
 //
 // After ErrIndeterminate, v keeps the key, so a second Insert of v cannot make a second entry.
 func (s *Space[T]) Insert(ctx context.Context, v *T, options ...WriteOption) (Version, error) {
+	return s.core().insert(ctx, v, options)
+}
+
+func (s *spaceCore) insert(ctx context.Context, v any, options []WriteOption) (Version, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
@@ -22,7 +26,7 @@ func (s *Space[T]) Insert(ctx context.Context, v *T, options ...WriteOption) (Ve
 }
 
 // writeDrawn writes a value whose key may have to be drawn.
-func (s *Space[T]) writeDrawn(ctx context.Context, v *T, options []WriteOption) (version Version, err error) {
+func (s *spaceCore) writeDrawn(ctx context.Context, v any, options []WriteOption) (version Version, err error) {
 	from := typed.KeySource{ID: func(wish typed.IDWish) (int64, error) { return s.nextID(ctx, nil, wish) }, UUID: handle.NewUUID}
 	err = s.codec.WriteDrawn(s.current(), v, from, func(drawn bool) error {
 		e, err := s.entry(v, nil)
@@ -32,7 +36,7 @@ func (s *Space[T]) writeDrawn(ctx context.Context, v *T, options []WriteOption) 
 		if drawn {
 			options = append(slices.Clip(options), IfAbsent())
 		}
-		version, err = s.write(ctx, e, options)
+		version, err = s.writeEntry(ctx, e, options)
 		return err
 	})
 	return version, err
@@ -41,6 +45,10 @@ func (s *Space[T]) writeDrawn(ctx context.Context, v *T, options []WriteOption) 
 // Insert is [Space.Insert] in a transaction or a handler. It reads the key, and the transaction may continue after
 // ErrExists. Declare the value inside of the transaction's function, so that each attempt draws a key of its own.
 func (v TxSpace[T]) Insert(value *T) error {
+	return v.s.core().in(v.tx).insert(value)
+}
+
+func (v txSpaceCore) insert(value any) error {
 	if err := v.s.checkOpen(); err != nil {
 		return err
 	}
@@ -48,10 +56,10 @@ func (v TxSpace[T]) Insert(value *T) error {
 }
 
 // writeDrawn writes a value whose key may have to be drawn. With insert, even a given key must be absent.
-func (v TxSpace[T]) writeDrawn(value *T, options []WriteOption, insert bool) error {
+func (v txSpaceCore) writeDrawn(value any, options []WriteOption, insert bool) error {
 	return v.s.codec.WriteDrawn(v.s.current(), value, typed.KeySource{ID: v.nextID, UUID: v.tx.NewUUID}, func(drawn bool) error {
 		if !drawn && !insert {
-			return v.write(value, options)
+			return v.writeKeyed(value, options)
 		}
 		k, err := v.s.key(value)
 		if err != nil {
@@ -63,12 +71,12 @@ func (v TxSpace[T]) writeDrawn(value *T, options []WriteOption, insert bool) err
 		case !errors.Is(err, ErrNotFound):
 			return err
 		}
-		return v.write(value, options)
+		return v.writeKeyed(value, options)
 	})
 }
 
 // draws reports whether a write has to draw its key. One of an entry with the key zero that the transaction has read does not.
-func (v TxSpace[T]) draws(value *T) bool {
+func (v txSpaceCore) draws(value any) bool {
 	if !v.s.codec.Draws(v.s.current(), value, nil) {
 		return false
 	}

@@ -12,6 +12,10 @@ import (
 // version, or ErrNotFound if the entry has expired or was removed. With IfVersion it renews only
 // that version.
 func (s *Space[T]) Renew(ctx context.Context, key any, lease time.Duration, options ...WriteOption) (Version, error) {
+	return s.core().renew(ctx, key, lease, options)
+}
+
+func (s *spaceCore) renew(ctx context.Context, key any, lease time.Duration, options []WriteOption) (Version, error) {
 	k, err := s.key(key)
 	if err != nil {
 		return 0, err

@@ -33,10 +33,16 @@ type Page[T any] = typed.Page[T]
 //
 // A cursor of another space or order is ErrInvalid, and so is any call below [space.LevelStructures].
 func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	c := s.core()
+	page, err := c.queryPage(ctx, f, o)
+	return typed.DecodePage[T](&c.codec, page, err)
+}
+
+func (s *spaceCore) queryPage(ctx context.Context, f Filter, o QueryOptions) (Page[Entry], error) {
 	if err := s.checkOpen(); err != nil {
-		return Page[T]{}, err
+		return Page[Entry]{}, err
 	}
-	return s.codec.DecodePage(s.g.queryPage(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o)))
+	return s.g.queryPage(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o))
 }
 
 // QueryPage returns one page of the entries of a space that match a filter: see [Space.QueryPage].
@@ -53,19 +59,24 @@ func (g *Grid) QueryPage(ctx context.Context, spaceName string, f Filter, o Quer
 // QueryPage is [Space.QueryPage] in the memory of the view. It scans if no index applies. Archive and
 // Consistent are ErrInvalid.
 func (v *View[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	c := v.core()
+	page, err := c.queryPage(ctx, f, o)
+	return typed.DecodePage[T](&c.space.codec, page, err)
+}
+
+func (v *viewCore) queryPage(ctx context.Context, f Filter, o QueryOptions) (Page[Entry], error) {
 	if o.Archive || o.Consistent {
-		return Page[T]{}, &space.Error{Code: space.CodeInvalid, Detail: "a view has no archive and no snapshots", Hint: "query View.Space instead"}
+		return Page[Entry]{}, &space.Error{Code: space.CodeInvalid, Detail: "a view has no archive and no snapshots", Hint: "query View.Space instead"}
 	}
-	v = v.now()
 	if err := v.check(ctx); err != nil {
-		return Page[T]{}, err
+		return Page[Entry]{}, err
 	}
 	s := v.space
 	template, condition, err := filterFor(&s.typed, s.boundFor(f, o))
 	if err != nil {
-		return Page[T]{}, err
+		return Page[Entry]{}, err
 	}
-	return s.codec.DecodePage(s.g.handle.QueryPage(ctx, &s.typed, template, condition, s.storedOptions(o), s.g.viewRanker(v.view, v.consistency)))
+	return s.g.handle.QueryPage(ctx, &s.typed, template, condition, s.storedOptions(o), s.g.viewRanker(v.view, v.consistency))
 }
 
 func (g *Grid) queryPage(ctx context.Context, def *space.Definition, f Filter, o QueryOptions) (Page[Entry], error) {

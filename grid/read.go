@@ -36,16 +36,21 @@ func (g *Grid) ReadMatch(ctx context.Context, spaceName string, f Filter, o Read
 // ReadMatch returns the value of one entry that matches a filter, or ErrNotFound: see
 // [Grid.ReadMatch]. ReadOptions.Limit is ignored.
 func (s *Space[T]) ReadMatch(ctx context.Context, f Filter, o ReadOptions) (T, error) {
-	if err := s.checkOpen(); err != nil {
-		return *new(T), err
-	}
 	var v T
+	err := s.core().readMatch(ctx, f, o, &v)
+	return v, err
+}
+
+func (s *spaceCore) readMatch(ctx context.Context, f Filter, o ReadOptions, v any) error {
+	if err := s.checkOpen(); err != nil {
+		return err
+	}
 	o.Limit = 1
 	es, err := s.g.readMatch(ctx, &s.typed, s.bound(f), o)
-	if err == nil {
-		err = s.codec.Decode(space.Entry{Key: es[0].Key, Value: es[0].Value, Kind: es[0].Kind}, &v)
+	if err != nil {
+		return err
 	}
-	return v, err
+	return s.codec.DecodeEntry(es[0], v)
 }
 
 // readMatch implements ReadMatch for a resolved space.

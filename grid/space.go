@@ -1,10 +1,10 @@
 package grid
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -19,17 +19,40 @@ import (
 // Pass keys as the key field's type: a string, []byte, an integer or a type like a UUID. In a space
 // with a routing field, pass a [RoutedKey]. For a key of several fields, pass [Keys]. A T with its key fields set is a key too.
 type Space[T any] struct {
+	_      [0]func() T // forbids comparisons, and conversions to the Space of another type
+	opened *spaceCore
+}
+
+// spaceCore is a [Space] without its type parameter (type erasure). Go compiles every method of a generic type again
+// for each type argument, in each package that reaches it. So those of Space, [TxSpace] and [View] only convert, and
+// their cores do the work. A core takes a value v as a pointer to goType, which its comments call T.
+type spaceCore struct {
+	goType reflect.Type
+	// g is nil if the space is not open. The fields below are then zero.
 	g     *Grid
 	def   space.Definition
-	codec typed.Codec[T]
+	codec typed.Codec
 	// typed is def with T's fields declared: a filter may name no other.
 	typed space.Definition
 	// warned is set once a mutation of a field that T lacks has been logged.
-	warned *atomic.Bool
+	warned atomic.Bool
 }
 
+// core returns the core of the space. That of a zero Space refuses all calls. It is not inlined, because every
+// method would get a copy.
+//
+//go:noinline
+func (s *Space[T]) core() *spaceCore {
+	if s.opened == nil {
+		return unopenedSpace(reflect.TypeFor[T]())
+	}
+	return s.opened
+}
+
+func unopenedSpace(goType reflect.Type) *spaceCore { return &spaceCore{goType: goType} }
+
 // Definition returns the definition of the space as of when the view was opened.
-func (s *Space[T]) Definition() space.Definition { return s.def.Clone() }
+func (s *Space[T]) Definition() space.Definition { return s.core().def.Clone() }
 
 // WithLease sets the entry's lease (its time to live). Forever overrides the space's default.
 func WithLease(d time.Duration) WriteOption { return func(o *space.Op) { o.Lease = d } }
@@ -51,17 +74,21 @@ func IfVersion(v Version) WriteOption { return func(o *space.Op) { o.Match = v }
 // Write stores a value under its key and returns the new version. It replaces the whole entry; use
 // [Space.Update] to keep the fields that T does not have. A zero key is drawn as by [Space.Insert], which also tells it.
 func (s *Space[T]) Write(ctx context.Context, v T, options ...WriteOption) (Version, error) {
-	if s.g != nil && s.codec.Draws(s.current(), &v, options) {
-		return s.writeDrawn(ctx, &v, options)
+	return s.core().write(ctx, &v, options)
+}
+
+func (s *spaceCore) write(ctx context.Context, v any, options []WriteOption) (Version, error) {
+	if s.g != nil && s.codec.Draws(s.current(), v, options) {
+		return s.writeDrawn(ctx, v, options)
 	}
-	e, err := s.entry(&v, nil)
+	e, err := s.entry(v, nil)
 	if err != nil {
 		return 0, err
 	}
-	return s.write(ctx, e, options)
+	return s.writeEntry(ctx, e, options)
 }
 
-func (s *Space[T]) write(ctx context.Context, e Entry, options []WriteOption) (Version, error) {
+func (s *spaceCore) writeEntry(ctx context.Context, e Entry, options []WriteOption) (Version, error) {
 	op := space.Op{Code: space.OpWrite, Space: s.def.ID, Key: e.Key, Value: e.Value, Kind: e.Kind, Lease: e.Lease}
 	r, err := s.do(ctx, op, options)
 	return r.Version, err
@@ -69,13 +96,16 @@ func (s *Space[T]) write(ctx context.Context, e Entry, options []WriteOption) (V
 
 // Read returns the value under a key, or ErrNotFound.
 func (s *Space[T]) Read(ctx context.Context, key any) (T, error) {
-	v, _, err := s.ReadVersion(ctx, key)
+	var v T
+	_, err := s.core().read(ctx, key, &v)
 	return v, err
 }
 
 // ReadVersion returns the value under a key with its version, or ErrNotFound.
 func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error) {
-	return s.read(ctx, key, s.g.Run)
+	var v T
+	version, err := s.core().read(ctx, key, &v)
+	return v, version, err
 }
 
 // ReadLocal is [Space.Read] from the replica in this process. It needs no round trip, and works
@@ -83,20 +113,25 @@ func (s *Space[T]) ReadVersion(ctx context.Context, key any) (T, Version, error)
 // write, even your own, or be an entry whose lease has just expired. A handle without a replica of
 // the key's partition asks a member that has one.
 func (s *Space[T]) ReadLocal(ctx context.Context, key any) (T, error) {
-	v, _, err := s.read(ctx, key, s.g.runLocal)
+	var v T
+	err := s.core().readLocal(ctx, key, &v)
 	return v, err
 }
 
-func (s *Space[T]) read(ctx context.Context, key any, run func(context.Context, *Batch) error) (T, Version, error) {
-	var v T
-	e, err := s.readInto(ctx, key, run, &v)
-	return v, e.Version, err
+func (s *spaceCore) read(ctx context.Context, key, v any) (Version, error) {
+	e, err := s.readInto(ctx, key, s.g.Run, v)
+	return e.Version, err
+}
+
+func (s *spaceCore) readLocal(ctx context.Context, key, v any) error {
+	_, err := s.readInto(ctx, key, s.g.runLocal, v)
+	return err
 }
 
 // readInto fills v from the entry under a key, and returns that entry.
-func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v *T) (space.Entry, error) {
+func (s *spaceCore) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v any) (space.Entry, error) {
 	k, err := s.key(key)
-	if err := cmp.Or(s.checkOpen(), err); err != nil {
+	if err != nil {
 		return space.Entry{}, err
 	}
 	b := s.g.borrow()
@@ -115,6 +150,10 @@ func (s *Space[T]) readInto(ctx context.Context, key any, run func(context.Conte
 
 // Delete removes the entry under a key and reports whether there was one.
 func (s *Space[T]) Delete(ctx context.Context, key any) (bool, error) {
+	return s.core().remove(ctx, key)
+}
+
+func (s *spaceCore) remove(ctx context.Context, key any) (bool, error) {
 	k, err := s.key(key)
 	if err != nil {
 		return false, err
@@ -139,6 +178,10 @@ func (s *Space[T]) Update(ctx context.Context, key any, change func(*T) error) e
 
 // UpdateWith is Update with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
 func (s *Space[T]) UpdateWith(ctx context.Context, key any, change func(*T) error, options ...WriteOption) error {
+	return s.core().update(ctx, key, func(v any) error { return change(v.(*T)) }, options)
+}
+
+func (s *spaceCore) update(ctx context.Context, key any, change func(v any) error, options []WriteOption) error {
 	if _, err := typed.LeaseOptions("UpdateWith", 0, options); err != nil {
 		return err
 	}
@@ -149,16 +192,16 @@ func (s *Space[T]) UpdateWith(ctx context.Context, key any, change func(*T) erro
 	}
 }
 
-func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) error, options []WriteOption) error {
-	var v T
-	stored, err := s.readInto(ctx, key, s.g.Run, &v)
+func (s *spaceCore) updateOnce(ctx context.Context, key any, change func(v any) error, options []WriteOption) error {
+	v := reflect.New(s.goType).Interface()
+	stored, err := s.readInto(ctx, key, s.g.Run, v)
 	if err != nil {
 		return err
 	}
-	if err := change(&v); err != nil {
+	if err := change(v); err != nil {
 		return err
 	}
-	e, err := s.entry(&v, stored.Value)
+	e, err := s.entry(v, stored.Value)
 	if err != nil {
 		return err
 	}
@@ -167,7 +210,7 @@ func (s *Space[T]) updateOnce(ctx context.Context, key any, change func(*T) erro
 		op.Code, op.Space, op.Key, op.Value, op.Kind = space.OpWrite, s.def.ID, e.Key, e.Value, e.Kind
 		return s.g.swapLocal(ctx, v, &op, stored.Value)
 	}
-	_, err = s.write(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
+	_, err = s.writeEntry(ctx, e, append([]WriteOption{IfVersion(stored.Version)}, options...))
 	return err
 }
 
@@ -181,23 +224,26 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 // QueryWith is Query with options. With OrderBy it reads the pages of [Space.QueryPage] one after the other.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		if err := s.checkOpen(); err != nil {
-			yield(*new(T), err)
-			return
-		}
-		for e, err := range s.g.query(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o)) {
+		c := s.core()
+		c.query(ctx, f, o, func(e Entry, err error) bool {
 			var v T
 			if err == nil {
-				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
+				err = c.codec.DecodeEntry(e, &v)
 			}
-			if !yield(v, err) || err != nil {
-				return
-			}
-		}
+			return yield(v, err) && err == nil
+		})
 	}
 }
 
-func (s *Space[T]) do(ctx context.Context, op space.Op, options []WriteOption) (space.Result, error) {
+func (s *spaceCore) query(ctx context.Context, f Filter, o QueryOptions, yield func(Entry, error) bool) {
+	if err := s.checkOpen(); err != nil {
+		yield(Entry{}, err)
+		return
+	}
+	s.g.query(ctx, &s.typed, s.boundFor(f, o), s.storedOptions(o))(yield)
+}
+
+func (s *spaceCore) do(ctx context.Context, op space.Op, options []WriteOption) (space.Result, error) {
 	if err := s.checkOpen(); err != nil {
 		return space.Result{}, err
 	}

@@ -2,7 +2,7 @@ package grid
 
 import (
 	"context"
-	"sync/atomic"
+	"reflect"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -31,7 +31,15 @@ func OpenSpaceWith[T any](ctx context.Context, g *Grid, name string, o SpaceOpti
 
 // openSpace is OpenSpaceWith with the mode for a space that has to be created.
 func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions, mode space.Distribution) (*Space[T], error) {
-	c, err := typed.NewCodec[T]()
+	core, err := openSpaceCore(ctx, g, reflect.TypeFor[T](), name, o, mode)
+	if err != nil {
+		return nil, err
+	}
+	return &Space[T]{opened: core}, nil
+}
+
+func openSpaceCore(ctx context.Context, g *Grid, goType reflect.Type, name string, o SpaceOptions, mode space.Distribution) (*spaceCore, error) {
+	c, err := typed.NewCodec(goType)
 	if err != nil {
 		return nil, err
 	}
@@ -43,5 +51,5 @@ func openSpace[T any](ctx context.Context, g *Grid, name string, o SpaceOptions,
 	if def.Source.Number != 0 {
 		g.keepCurrent() // a migration may take a column away
 	}
-	return &Space[T]{g: g, def: *def, codec: c, typed: c.Declare(def), warned: new(atomic.Bool)}, nil
+	return &spaceCore{goType: goType, g: g, def: *def, codec: c, typed: c.Declare(def)}, nil
 }

@@ -4,27 +4,31 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/grid/space"
 )
 
 // Decode converts an entry of the space to a T, as a read does. Use it instead of [Unmarshal] for the entries of
 // [Grid.Watch] and other untyped calls, because only the space knows the stored name of a renamed field.
 func (s *Space[T]) Decode(e Entry) (v T, err error) {
-	if err = s.checkOpen(); err == nil {
-		err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
-	}
+	err = s.core().decode(e, &v)
 	return v, err
 }
 
+func (s *spaceCore) decode(e Entry, v any) error {
+	if err := s.checkOpen(); err != nil {
+		return err
+	}
+	return s.codec.DecodeEntry(e, v)
+}
+
 // storedOptions returns the options of a query with the stored name of its sort field.
-func (s *Space[T]) storedOptions(o QueryOptions) QueryOptions {
+func (s *spaceCore) storedOptions(o QueryOptions) QueryOptions {
 	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
 	return o
 }
 
 // storedColumns adds to the parts of an aggregate one that gives its paths their stored names. asked gives the groups of the
 // result the names that the caller has used.
-func (s *Space[T]) storedColumns(parts []Aggregation) (_ []Aggregation, asked func(*AggregateResult, error) (*AggregateResult, error)) {
+func (s *spaceCore) storedColumns(parts []Aggregation) (_ []Aggregation, asked func(*AggregateResult, error) (*AggregateResult, error)) {
 	var groups []string
 	asked = func(r *AggregateResult, err error) (*AggregateResult, error) {
 		if r != nil && groups != nil {

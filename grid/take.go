@@ -70,36 +70,46 @@ func Wait(d time.Duration) WriteOption { return func(o *space.Op) { o.Wait = d }
 // until the entry exists. An entry that does not decode into T is still removed, and is returned in
 // an [*UnfitError].
 func (s *Space[T]) Take(ctx context.Context, key any, options ...WriteOption) (T, error) {
+	c := s.core()
+	e, err := c.take(ctx, key, options)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	return typed.DecodeTaken[T](&c.codec, e)
+}
+
+func (s *spaceCore) take(ctx context.Context, key any, options []WriteOption) (space.Entry, error) {
 	if err := s.checkOpen(); err != nil {
-		return *new(T), err
+		return space.Entry{}, err
 	}
 	op := space.Op{Code: space.OpTake, Space: s.def.ID, Flags: space.FlagReturn}
 	for _, o := range options {
 		o(&op)
 	}
-	e, err := s.g.handle.TakeKey(ctx, op, s.keyArgument(key))
-	if err != nil {
-		var none T
-		return none, err
-	}
-	return s.codec.Taken(e)
+	return s.g.handle.TakeKey(ctx, op, s.keyArgument(key))
 }
 
 // TakeMatch removes one entry that matches a filter and returns its value, or ErrNotFound. It takes
 // the oldest match of a randomly chosen partition. The options are [Wait] and [AllowScan]. See
 // [Grid.TakeMatch] for details, and [Space.Take] for entries that do not decode into T.
 func (s *Space[T]) TakeMatch(ctx context.Context, f Filter, options ...WriteOption) (T, error) {
+	c := s.core()
+	es, err := c.takeMatch(ctx, f, options)
+	if err != nil {
+		var none T
+		return none, err
+	}
+	return typed.DecodeTaken[T](&c.codec, es[0])
+}
+
+func (s *spaceCore) takeMatch(ctx context.Context, f Filter, options []WriteOption) ([]space.Entry, error) {
 	if err := s.checkOpen(); err != nil {
-		return *new(T), err
+		return nil, err
 	}
 	var op space.Op
 	for _, o := range options {
 		o(&op)
 	}
-	es, err := s.g.handle.TakeMatch(ctx, &s.typed, s.bound(f), op)
-	if err != nil {
-		var none T
-		return none, err
-	}
-	return s.codec.Taken(es[0])
+	return s.g.handle.TakeMatch(ctx, &s.typed, s.bound(f), op)
 }

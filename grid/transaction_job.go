@@ -77,7 +77,11 @@ func (tx *Tx) Reschedule(spaceName string, key []byte, at time.Time, parts ...Ch
 
 // Cancel removes the job under a key, also if it is delayed: see [Tx.Cancel].
 func (v TxSpace[T]) Cancel(key any) error {
-	k, err := v.jobKey(key)
+	return v.s.core().in(v.tx).cancel(key)
+}
+
+func (v txSpaceCore) cancel(key any) error {
+	k, err := v.s.key(key)
 	if err != nil {
 		return err
 	}
@@ -86,7 +90,11 @@ func (v TxSpace[T]) Cancel(key any) error {
 
 // Reschedule makes the job under a key due at the given time, and applies the changes, if any: see [Tx.Reschedule].
 func (v TxSpace[T]) Reschedule(key any, at time.Time, parts ...ChangePart) error {
-	k, err := v.jobKey(key)
+	return v.s.core().in(v.tx).reschedule(key, at, parts)
+}
+
+func (v txSpaceCore) reschedule(key any, at time.Time, parts []ChangePart) error {
+	k, err := v.s.key(key)
 	if err != nil {
 		return err
 	}
@@ -97,13 +105,6 @@ func (v TxSpace[T]) Reschedule(key any, at time.Time, parts ...ChangePart) error
 		_, err := v.tx.change(v.s.def.Name, v.s.keyArgument(key), v.s.codec.KeyField, v.s.checked(parts))
 		return err
 	})
-}
-
-func (v TxSpace[T]) jobKey(key any) ([]byte, error) {
-	if err := v.s.checkOpen(); err != nil {
-		return nil, err
-	}
-	return v.s.key(key)
 }
 
 // reschedule implements Reschedule. The job is an ordinary entry of the transaction while change runs.

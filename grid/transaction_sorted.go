@@ -46,10 +46,16 @@ func (tx *Tx) QueryWith(spaceName string, f Filter, o QueryOptions) ([]Entry, er
 
 // QueryWith returns the first values that match a filter, in an order: see [Tx.QueryWith].
 func (v TxSpace[T]) QueryWith(f Filter, o QueryOptions) ([]T, error) {
+	c := v.s.core().in(v.tx)
+	es, err := c.querySorted(f, o)
+	return decodeAll[T](c, es, err)
+}
+
+func (v txSpaceCore) querySorted(f Filter, o QueryOptions) ([]Entry, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return nil, err
 	}
-	return v.decodedAll(v.tx.querySorted(&v.s.typed, v.s.boundFor(f, o), v.s.storedOptions(o)))
+	return v.tx.querySorted(&v.s.typed, v.s.boundFor(f, o), v.s.storedOptions(o))
 }
 
 // querySorted implements QueryWith for a resolved space.

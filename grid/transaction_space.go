@@ -13,55 +13,78 @@ type TxSpace[T any] struct {
 	s  *Space[T]
 }
 
+// txSpaceCore is a [TxSpace] without its type parameter: see spaceCore.
+type txSpaceCore struct {
+	tx *Tx
+	s  *spaceCore
+}
+
 // In returns the view of the space as a transaction sees it.
 func (s *Space[T]) In(tx *Tx) TxSpace[T] { return TxSpace[T]{tx, s} }
 
+func (s *spaceCore) in(tx *Tx) txSpaceCore { return txSpaceCore{tx, s} }
+
 // Read returns the value under a key, or ErrNotFound.
 func (v TxSpace[T]) Read(key any) (value T, err error) {
-	if err := v.s.checkOpen(); err != nil {
-		return value, err
-	}
+	err = v.s.core().in(v.tx).read(key, &value)
+	return value, err
+}
+
+func (v txSpaceCore) read(key, value any) error {
 	k, err := v.s.key(key)
 	if err != nil {
-		return value, err
+		return err
 	}
 	e, err := v.tx.read(v.s.def.Name, k, false)
-	return v.decoded(e, typed.NotFoundIn(&v.s.def, k, err))
+	if err != nil {
+		return typed.NotFoundIn(&v.s.def, k, err)
+	}
+	return v.decode(&e, value)
 }
 
 // Take removes the entry under a key and returns its value, or ErrNotFound. An entry that does not
 // decode into T is not removed, and the transaction may continue after the error.
 func (v TxSpace[T]) Take(key any) (T, error) {
+	var value T
+	err := v.s.core().in(v.tx).take(key, &value)
+	return value, err
+}
+
+func (v txSpaceCore) take(key, value any) error {
 	k, err := v.s.key(key)
 	if err != nil {
-		var none T
-		return none, err
+		return err
 	}
-	value, err := v.Read(k)
-	if err == nil {
-		_, err = v.tx.remove(v.s.def.Name, k, false)
+	if err := v.read(k, value); err != nil {
+		return err
 	}
-	return value, err
+	_, err = v.tx.remove(v.s.def.Name, k, false)
+	return err
 }
 
 // Write writes a value under its key. If the transaction has read that entry, by key or by filter,
 // stored fields that T does not have are preserved, and so are null fields that are still zero.
 // To drop them, delete the entry first. The lease restarts and a zero key is drawn, as with [Space.Write].
-func (v TxSpace[T]) Write(value T) error { return v.WriteWith(value) }
+func (v TxSpace[T]) Write(value T) error { return v.s.core().in(v.tx).write(&value, nil) }
 
 // WriteWith is Write with the option [KeepLease] or [WithLease]. Other options are ErrInvalid.
 // KeepLease reads the entry if the transaction has not done so.
 func (v TxSpace[T]) WriteWith(value T, options ...WriteOption) error {
+	return v.s.core().in(v.tx).write(&value, options)
+}
+
+func (v txSpaceCore) write(value any, options []WriteOption) error {
 	if err := v.s.checkOpen(); err != nil {
 		return err
 	}
-	if v.draws(&value) {
-		return v.writeDrawn(&value, options, false)
+	if v.draws(value) {
+		return v.writeDrawn(value, options, false)
 	}
-	return v.write(&value, options)
+	return v.writeKeyed(value, options)
 }
 
-func (v TxSpace[T]) write(value *T, options []WriteOption) error {
+// writeKeyed writes a value that has its key.
+func (v txSpaceCore) writeKeyed(value any, options []WriteOption) error {
 	current := v.s.current()
 	e, err := v.s.codec.Encode(v.s.codec.KeyDefinition(&v.s.def, current), value)
 	if err != nil {
@@ -78,14 +101,9 @@ func (v TxSpace[T]) write(value *T, options []WriteOption) error {
 	return v.tx.writeTyped(&v.s.def, current, &v.s.codec, e, keepLease)
 }
 
-// entryFinisher is a typed.Codec of any type.
-type entryFinisher interface {
-	Finish(current *space.Definition, e Entry, stored []byte) (Entry, error)
-}
-
 // writeTyped writes the encoding of a Go value, merged with the entry if the transaction has read that. current
 // may be nil.
-func (tx *Tx) writeTyped(def, current *space.Definition, codec entryFinisher, e Entry, keepLease bool) (err error) {
+func (tx *Tx) writeTyped(def, current *space.Definition, codec *typed.Codec, e Entry, keepLease bool) (err error) {
 	if keepLease {
 		if _, err := tx.read(def.Name, e.Key, false); err != nil && !errors.Is(err, ErrNotFound) {
 			return err
@@ -142,20 +160,26 @@ func (tx *Tx) writeKeepingLease(def *space.Definition, x *txEntry, e Entry) erro
 
 // Query returns the values that match a filter: see [Tx.Query].
 func (v TxSpace[T]) Query(f Filter) ([]T, error) {
+	c := v.s.core().in(v.tx)
+	es, err := c.query(f)
+	return decodeAll[T](c, es, err)
+}
+
+func (v txSpaceCore) query(f Filter) ([]Entry, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return nil, err
 	}
-	return v.decodedAll(v.tx.query(&v.s.typed, v.s.bound(f), false))
+	return v.tx.query(&v.s.typed, v.s.bound(f), false)
 }
 
-func (v TxSpace[T]) decodedAll(es []Entry, err error) ([]T, error) {
+// decodeAll decodes the result of a query, or passes on its error.
+func decodeAll[T any](v txSpaceCore, es []Entry, err error) ([]T, error) {
 	if err != nil {
 		return nil, err
 	}
 	values := make([]T, len(es))
-	for i, e := range es {
-		v.tx.noteGiven(v.s.current(), e.Key, nil)
-		if err := v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
+	for i := range es {
+		if err := v.decode(&es[i], &values[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -164,27 +188,48 @@ func (v TxSpace[T]) decodedAll(es []Entry, err error) ([]T, error) {
 
 // First returns one value that matches a filter, or ErrNotFound: see [Tx.First].
 func (v TxSpace[T]) First(f Filter) (T, error) {
+	var value T
+	err := v.s.core().in(v.tx).first(f, &value)
+	return value, err
+}
+
+func (v txSpaceCore) first(f Filter, value any) error {
 	if err := v.s.checkOpen(); err != nil {
-		return *new(T), err
+		return err
 	}
-	return v.decoded(v.tx.first(&v.s.typed, v.s.bound(f)))
+	e, err := v.tx.first(&v.s.typed, v.s.bound(f))
+	if err != nil {
+		return err
+	}
+	return v.decode(&e, value)
 }
 
 // Change changes the entry under a key and returns its new value: see [Tx.Change]. Mutations are
 // checked against T as in [Space.Change]. If the result still does not decode into T, the error is
 // ErrWrongKind and the change remains part of the transaction.
 func (v TxSpace[T]) Change(key any, parts ...ChangePart) (T, error) {
+	var value T
+	err := v.s.core().in(v.tx).change(key, parts, &value)
+	return value, err
+}
+
+func (v txSpaceCore) change(key any, parts []ChangePart, value any) error {
 	if err := v.s.checkOpen(); err != nil {
-		return *new(T), err
+		return err
 	}
-	return v.decoded(v.tx.change(v.s.def.Name, v.s.keyArgument(key), v.s.codec.KeyField, v.s.checked(parts)))
+	e, err := v.tx.change(v.s.def.Name, v.s.keyArgument(key), v.s.codec.KeyField, v.s.checked(parts))
+	if err != nil {
+		return err
+	}
+	return v.decode(&e, value)
 }
 
 // Delete removes the entry under a key and reports whether there was one.
 func (v TxSpace[T]) Delete(key any) (bool, error) {
-	if err := v.s.checkOpen(); err != nil {
-		return false, err
-	}
+	return v.s.core().in(v.tx).remove(key)
+}
+
+func (v txSpaceCore) remove(key any) (bool, error) {
 	k, err := v.s.key(key)
 	if err != nil {
 		return false, err
@@ -192,11 +237,8 @@ func (v TxSpace[T]) Delete(key any) (bool, error) {
 	return v.tx.Delete(v.s.def.Name, k)
 }
 
-func (v TxSpace[T]) decoded(e Entry, err error) (T, error) {
-	var value T
-	if err == nil {
-		v.tx.noteGiven(v.s.current(), e.Key, nil)
-		err = v.s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &value)
-	}
-	return value, err
+// decode fills value from an entry that the program gets to see.
+func (v txSpaceCore) decode(e *Entry, value any) error {
+	v.tx.noteGiven(v.s.current(), e.Key, nil)
+	return v.s.codec.DecodeEntry(*e, value)
 }

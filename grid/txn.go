@@ -1,6 +1,8 @@
 package grid
 
 import (
+	"reflect"
+
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -28,41 +30,51 @@ func (tx *Txn) Delete(spaceName string, key []byte) (bool, error) {
 // key of a space of structs, inside a transaction, or ErrNotFound.
 func ReadIn[T any](tx *Txn, spaceName string, key any) (T, error) {
 	var v T
+	err := readIn(tx.Tx, spaceName, key, &v)
+	return v, err
+}
+
+// readIn fills the struct that v points to.
+func readIn(tx *Tx, spaceName string, key, v any) error {
 	def, err := tx.source.definition(spaceName)
 	if err != nil {
-		return v, err
+		return err
 	}
-	c, err := typed.CodecIn[T](def)
+	c, err := typed.CodecIn(reflect.TypeOf(v).Elem(), def)
 	if err != nil {
-		return v, err
+		return err
 	}
 	k, err := Key(c.KeyArgument(def, key))
 	if err != nil {
-		return v, err
+		return err
 	}
 	e, err := tx.read(spaceName, k, true)
 	if err != nil {
-		return v, err
+		return err
 	}
-	err = c.Decode(space.Entry{Key: k, Value: e.Value, Kind: e.Kind}, &v)
-	return v, err
+	return c.Decode(space.Entry{Key: k, Value: e.Value, Kind: e.Kind}, v)
 }
 
 // WriteIn is the older form of [Space.In] followed by [TxSpace.Write]. It writes a value under its
 // key, inside a transaction, in the same way.
 func WriteIn[T any](tx *Txn, spaceName string, v T) error {
+	return writeIn(tx.Tx, spaceName, &v)
+}
+
+// writeIn writes the struct that v points to.
+func writeIn(tx *Tx, spaceName string, v any) error {
 	def, err := tx.source.definition(spaceName)
 	if err != nil {
 		return err
 	}
-	c, err := typed.CodecIn[T](def)
+	c, err := typed.CodecIn(reflect.TypeOf(v).Elem(), def)
 	if err != nil {
 		return err
 	}
-	if c.Draws(def, &v, nil) {
-		return (&Space[T]{g: tx.gridHandle(), def: *def, codec: c}).In(tx.Tx).Write(v)
+	if c.Draws(def, v, nil) {
+		return (&spaceCore{goType: c.GoType, g: tx.gridHandle(), def: *def, codec: c}).in(tx).write(v, nil)
 	}
-	e, err := c.Encode(def, &v)
+	e, err := c.Encode(def, v)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -51,15 +52,38 @@ type ViewOptions struct {
 // Reads see the writes that were made before through the same [Grid], and block briefly if those have
 // not arrived yet. Writes of other processes arrive within [View.Age].
 type View[T any] struct {
-	space       *Space[T]
+	_      [0]*T // forbids conversions to the View of another type
+	opened *viewCore
+}
+
+// viewCore is a [View] without its type parameter: see spaceCore.
+type viewCore struct {
+	space       *spaceCore
+	typedSpace  anySpace // has the core space
 	view        *view.View
 	filtered    bool
 	consistency view.Consistency
-	closed      *atomic.Bool
+	closed      atomic.Bool
 
 	// keeper is set, and nothing else, in the view of a unit. kept is set in its openings.
-	keeper *viewKeeper[T]
+	keeper *viewKeeper
 	kept   bool
+}
+
+// anySpace is a *Space of any type.
+type anySpace interface {
+	core() *spaceCore
+}
+
+// core returns the opening that serves a call. That of a zero View refuses all reads. It is not inlined, because every
+// method would get a copy.
+//
+//go:noinline
+func (v *View[T]) core() *viewCore {
+	if v.opened == nil {
+		return &viewCore{space: unopenedSpace(reflect.TypeFor[T]())}
+	}
+	return v.opened.now()
 }
 
 // OpenView returns a view of a space, and blocks until it is loaded or ctx ends. It opens the space as
@@ -70,19 +94,32 @@ type View[T any] struct {
 // a reader is loading the space, OpenView waits for that too. In a secured grid, a view takes the right
 // to read the whole space, and closes with ErrDenied when that ends. The grid must be at level 8.
 func OpenView[T any](ctx context.Context, g *Grid, name string, o ViewOptions) (*View[T], error) {
+	core, err := openViewCore(ctx, o, func(ctx context.Context) (anySpace, error) {
+		return openSpace[T](ctx, g, name, SpaceOptions{}, space.Replicated)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &View[T]{opened: core}, nil
+}
+
+// openViewCore opens a view of the space that open returns. The view of a unit calls that again after it has ended.
+func openViewCore(ctx context.Context, o ViewOptions, open func(context.Context) (anySpace, error)) (*viewCore, error) {
 	if o.MaxStale < Forever || o.MaxBytes < 0 {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: "MaxStale or MaxBytes of a view is negative"}
 	}
-	return keptOpen(ctx, func(ctx context.Context) (*View[T], error) {
-		s, err := openSpace[T](ctx, g, name, SpaceOptions{}, space.Replicated)
+	return keptOpen(ctx, func(ctx context.Context) (*viewCore, error) {
+		s, err := open(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return s.openView(ctx, o)
+		return loadView(ctx, s, o)
 	})
 }
 
-func (s *Space[T]) openView(ctx context.Context, o ViewOptions) (*View[T], error) {
+// loadView makes one opening of a view.
+func loadView(ctx context.Context, typedSpace anySpace, o ViewOptions) (*viewCore, error) {
+	s := typedSpace.core()
 	if err := s.g.needLevel(ctx, space.LevelOrigins, "a view"); err != nil {
 		return nil, err
 	}
@@ -98,41 +135,45 @@ func (s *Space[T]) openView(ctx context.Context, o ViewOptions) (*View[T], error
 	if err != nil {
 		return nil, err
 	}
-	return &View[T]{
-		space: s, view: v, filtered: len(template)+len(condition) > 0, closed: new(atomic.Bool),
+	return &viewCore{
+		space: s, typedSpace: typedSpace, view: v, filtered: len(template)+len(condition) > 0,
 		consistency: view.Consistency{MaxAge: max(0, cmp.Or(o.MaxStale, defaultMaxStale)), OwnWrites: true},
 	}, nil
 }
 
 // Space returns the space itself, for writes and linearizable reads.
-func (v *View[T]) Space() *Space[T] { return v.now().space }
+func (v *View[T]) Space() *Space[T] {
+	s, _ := v.core().typedSpace.(*Space[T]) // nil if the view is not open
+	return s
+}
 
 // Read returns the value under a key, or ErrNotFound. It fails with ErrStale if the view is too old,
 // and does not fall back to the leaders, because all instances would do so at once.
 func (v *View[T]) Read(ctx context.Context, key any) (T, error) {
-	value, _, err := v.ReadVersion(ctx, key)
+	var value T
+	_, err := v.core().read(ctx, key, &value)
 	return value, err
 }
 
 // ReadVersion is Read with the entry's version, which can be used with [IfVersion].
 func (v *View[T]) ReadVersion(ctx context.Context, key any) (value T, version Version, err error) {
-	v = v.now()
-	if v.space == nil {
-		return value, 0, v.checkOpen()
-	}
+	version, err = v.core().read(ctx, key, &value)
+	return value, version, err
+}
+
+func (v *viewCore) read(ctx context.Context, key, value any) (Version, error) {
 	k, err := v.space.key(key)
 	if err != nil {
-		return value, 0, err
+		return 0, err
 	}
 	e, err := v.get(ctx, k)
 	if err != nil {
-		return value, 0, err
+		return 0, err
 	}
-	err = v.space.codec.Decode(e, &value)
-	return value, e.Version, err
+	return e.Version, v.space.codec.Decode(e, value)
 }
 
-func (v *View[T]) get(ctx context.Context, key []byte) (space.Entry, error) {
+func (v *viewCore) get(ctx context.Context, key []byte) (space.Entry, error) {
 	if err := v.check(ctx); err != nil {
 		return space.Entry{}, err
 	}
@@ -147,16 +188,16 @@ func (v *View[T]) get(ctx context.Context, key []byte) (space.Entry, error) {
 }
 
 // check refuses a read from a view that was closed, or by a user without the right.
-func (v *View[T]) check(ctx context.Context) error {
+func (v *viewCore) check(ctx context.Context) error {
 	if err := v.checkOpen(); err != nil {
 		return err
 	}
 	return v.space.g.mayReadAll(ctx, v.space.def.Name)
 }
 
-func (v *View[T]) checkOpen() error {
-	if v.space == nil { // processingunit.View has returned it, and the unit is not deployed yet
-		return new(Space[T]).checkOpen()
+func (v *viewCore) checkOpen() error {
+	if v.view == nil { // processingunit.View has returned it, and the unit is not deployed yet
+		return v.space.checkOpen()
 	}
 	if v.closed.Load() {
 		return fmt.Errorf("%w: the view of space %q", ErrClosed, v.space.def.Name)
@@ -176,25 +217,32 @@ func viewError(err error) error {
 // no index applies, however large that is. An error ends the iteration.
 func (v *View[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		var none T
-		v := v.now()
-		filter, err := v.filter(ctx, f)
-		more := true
-		if err == nil {
-			err = v.view.Match(ctx, &filter, 0, v.consistency, func(e *space.Entry) bool {
-				var value T
-				err := v.space.codec.Decode(*e, &value)
-				more = yield(value, err) && err == nil
-				return more
-			})
-		}
-		if err != nil && more {
-			yield(none, viewError(err))
-		}
+		c := v.core()
+		c.query(ctx, f, func(e *space.Entry, err error) bool {
+			var value T
+			if err == nil {
+				err = c.space.codec.Decode(*e, &value)
+			}
+			return yield(value, err) && err == nil
+		})
 	}
 }
 
-func (v *View[T]) filter(ctx context.Context, f Filter) (space.Filter, error) {
+func (v *viewCore) query(ctx context.Context, f Filter, yield func(*space.Entry, error) bool) {
+	filter, err := v.filter(ctx, f)
+	more := true
+	if err == nil {
+		err = v.view.Match(ctx, &filter, 0, v.consistency, func(e *space.Entry) bool {
+			more = yield(e, nil)
+			return more
+		})
+	}
+	if err != nil && more {
+		yield(nil, viewError(err))
+	}
+}
+
+func (v *viewCore) filter(ctx context.Context, f Filter) (space.Filter, error) {
 	if err := v.check(ctx); err != nil {
 		return space.Filter{}, err
 	}
@@ -208,7 +256,11 @@ func (v *View[T]) filter(ctx context.Context, f Filter) (space.Filter, error) {
 // Count returns the number of entries that match a filter. A nil filter counts all entries of the
 // view without reading them.
 func (v *View[T]) Count(ctx context.Context, f Filter) (int64, error) {
-	r, err := v.Aggregate(ctx, f, Count())
+	return v.core().count(ctx, f)
+}
+
+func (v *viewCore) count(ctx context.Context, f Filter) (int64, error) {
+	r, err := v.aggregate(ctx, f, []Aggregation{Count()})
 	if err != nil {
 		return 0, err
 	}
@@ -218,7 +270,10 @@ func (v *View[T]) Count(ctx context.Context, f Filter) (int64, error) {
 // Aggregate computes an aggregate over the entries that match a filter, as [Space.Aggregate] does,
 // but in this process.
 func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation) (*AggregateResult, error) {
-	v = v.now()
+	return v.core().aggregate(ctx, f, parts)
+}
+
+func (v *viewCore) aggregate(ctx context.Context, f Filter, parts []Aggregation) (*AggregateResult, error) {
 	filter, err := v.filter(ctx, f)
 	if err != nil {
 		return nil, err
@@ -233,12 +288,15 @@ func (v *View[T]) Aggregate(ctx context.Context, f Filter, parts ...Aggregation)
 
 // Age returns how old the view may be: it has every write that was acknowledged longer ago than that,
 // to anybody. The leaders confirm this four times a second, each with a quorum. Age does not block.
-func (v *View[T]) Age() time.Duration { return v.now().view.Age() }
+func (v *View[T]) Age() time.Duration { return v.core().view.Age() }
 
 // Sync blocks until the view has every write that was acknowledged before the call, to anybody. It
 // fails with ErrUnavailable if ctx ends first, or after 10 seconds if ctx has no deadline.
 func (v *View[T]) Sync(ctx context.Context) error {
-	v = v.now()
+	return v.core().sync(ctx)
+}
+
+func (v *viewCore) sync(ctx context.Context) error {
 	if err := v.check(ctx); err != nil {
 		return err
 	}
@@ -247,6 +305,10 @@ func (v *View[T]) Sync(ctx context.Context) error {
 
 // Close frees the view's memory. It is safe to call twice.
 func (v *View[T]) Close() error {
+	return v.opened.close()
+}
+
+func (v *viewCore) close() error {
 	if v.keeper != nil {
 		v.keeper.stop()
 	}
@@ -258,12 +320,13 @@ func (v *View[T]) Close() error {
 
 // TxView is a view inside a transaction: see [View.In].
 type TxView[T any] struct {
+	_  [0]*T // forbids conversions to the TxView of another type
 	tx *Tx
-	v  *View[T]
+	v  *viewCore
 }
 
 // In returns the view as a transaction sees it.
-func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx, v.now()} }
+func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx: tx, v: v.core()} }
 
 // Read is [TxSpace.Read] without a round trip. The first attempt of [Grid.Transact] reads the view,
 // and the commit validates that read like any other. If it was out of date, the next attempt reads
@@ -271,22 +334,27 @@ func (v *View[T]) In(tx *Tx) TxView[T] { return TxView[T]{tx, v.now()} }
 //
 // A handler's transaction covers one partition. To read other keys there, use [View.Read].
 func (t TxView[T]) Read(key any) (value T, err error) {
-	k, err := t.v.space.key(key)
+	err = t.v.readIn(t.tx, key, &value)
+	return value, err
+}
+
+func (v *viewCore) readIn(tx *Tx, key, value any) error {
+	k, err := v.space.key(key)
 	if err != nil {
-		return value, err
+		return err
 	}
-	if s := t.tx.source.asGrid(); s != nil && !s.retried {
-		x, err := t.tx.touch(t.v.space.def.Name, k)
+	if s := tx.source.asGrid(); s != nil && !s.retried {
+		x, err := tx.touch(v.space.def.Name, k)
 		if err != nil {
-			return value, err
+			return err
 		}
-		if !x.looked && !x.written && x.key.space == t.v.space.def.ID {
-			e, err := t.v.get(t.tx.ctx, k)
-			if err == nil || errors.Is(err, ErrNotFound) && !t.v.filtered {
+		if !x.looked && !x.written && x.key.space == v.space.def.ID {
+			e, err := v.get(tx.ctx, k)
+			if err == nil || errors.Is(err, ErrNotFound) && !v.filtered {
 				x.found(&e, err == nil)
 				s.readView = true
 			}
 		}
 	}
-	return t.v.space.In(t.tx).Read(k)
+	return v.space.in(tx).read(k, value)
 }

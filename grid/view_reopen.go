@@ -15,11 +15,11 @@ import (
 const reopenEvery = time.Second
 
 // viewKeeper opens the view of a unit again after it has ended, because the unit's code holds one View for as long as
-// its process lives. Each opening is an ordinary View, and every call is served by the one that is current when it
+// its process lives. Each opening is an ordinary view, and every call is served by the one that is current when it
 // begins. The keeper never creates the space: whoever dropped it may be about to create it with other settings.
-type viewKeeper[T any] struct {
-	current atomic.Pointer[View[T]]
-	open    func(context.Context) (*View[T], error)
+type viewKeeper struct {
+	current atomic.Pointer[viewCore]
+	open    func(context.Context) (*viewCore, error)
 	report  func(error) // see hosting.WithReopening
 
 	closing context.Context // ends with View.Close
@@ -28,13 +28,13 @@ type viewKeeper[T any] struct {
 }
 
 // keptOpen calls open. If ctx asks for that, the result is opened again whenever it has ended.
-func keptOpen[T any](ctx context.Context, open func(context.Context) (*View[T], error)) (*View[T], error) {
+func keptOpen(ctx context.Context, open func(context.Context) (*viewCore, error)) (*viewCore, error) {
 	v, err := open(ctx)
 	report := hosting.Reopening(ctx)
 	if err != nil || report == nil {
 		return v, err
 	}
-	k := &viewKeeper[T]{open: open, report: report, done: make(chan struct{})}
+	k := &viewKeeper{open: open, report: report, done: make(chan struct{})}
 	k.closing, k.close = context.WithCancel(context.Background())
 	v.kept = true
 	k.current.Store(v)
@@ -42,11 +42,11 @@ func keptOpen[T any](ctx context.Context, open func(context.Context) (*View[T], 
 		k.close()
 		return v, nil // the grid is closed, and so is the view
 	}
-	return &View[T]{keeper: k}, nil
+	return &viewCore{keeper: k}, nil
 }
 
 // now returns the opening that serves a call.
-func (v *View[T]) now() *View[T] {
+func (v *viewCore) now() *viewCore {
 	if v.keeper == nil {
 		return v
 	}
@@ -55,7 +55,7 @@ func (v *View[T]) now() *View[T] {
 
 // run reopens the view until it or the grid is closed. A view that has outgrown its limit stays closed, or it would be
 // loaded over and over.
-func (k *viewKeeper[T]) run(ctx context.Context) {
+func (k *viewKeeper) run(ctx context.Context) {
 	defer close(k.done)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,7 +80,7 @@ func (k *viewKeeper[T]) run(ctx context.Context) {
 }
 
 // reopen replaces an opening that has ended, if its space exists. It blocks until the new one is loaded.
-func (k *viewKeeper[T]) reopen(ctx context.Context, ended *View[T]) error {
+func (k *viewKeeper) reopen(ctx context.Context, ended *viewCore) error {
 	if _, err := ended.space.g.Describe(ctx, ended.space.def.Name); err != nil {
 		return err
 	}
@@ -96,13 +96,13 @@ func (k *viewKeeper[T]) reopen(ctx context.Context, ended *View[T]) error {
 }
 
 // stop ends the keeper, and waits for it.
-func (k *viewKeeper[T]) stop() {
+func (k *viewKeeper) stop() {
 	k.close()
 	<-k.done
 }
 
 // explainEnd marks the error of a view whose space was dropped as temporary, if a keeper waits for the space.
-func (v *View[T]) explainEnd(err error) error {
+func (v *viewCore) explainEnd(err error) error {
 	if v.kept && errors.Is(err, ErrNoSpace) {
 		return droppedError{v.space.def.Name}
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/aggregate"
 )
 
@@ -18,38 +17,50 @@ func (s *Space[T]) Query(ctx context.Context, f Filter) iter.Seq2[T, error] {
 
 // QueryWith is Query with options.
 func (s *Space[T]) QueryWith(ctx context.Context, f Filter, o QueryOptions) iter.Seq2[T, error] {
-	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
 	return func(yield func(T, error) bool) {
-		decode := func(e Entry, err error) bool {
+		s.core.query(ctx, f, o, func(e Entry, err error) bool {
 			var v T
 			if err == nil {
-				err = s.codec.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &v)
+				err = s.core.codec.DecodeEntry(e, &v)
 			}
 			return yield(v, err) && err == nil
-		}
-		template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
-		if err != nil {
-			decode(Entry{}, err)
-			return
-		}
-		s.g.handle.Query(ctx, &s.typed, template, condition, o, decode)
+		})
 	}
+}
+
+func (s *spaceCore) query(ctx context.Context, f Filter, o QueryOptions, yield func(Entry, error) bool) {
+	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
+	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
+	if err != nil {
+		yield(Entry{}, err)
+		return
+	}
+	s.g.handle.Query(ctx, &s.typed, template, condition, o, yield)
 }
 
 // QueryPage returns one page of the values that match a filter, in the order of the option OrderBy. Pass
 // the page's Next as the option After to get the following one. A page has up to Limit entries (default 100).
 func (s *Space[T]) QueryPage(ctx context.Context, f Filter, o QueryOptions) (Page[T], error) {
+	page, err := s.core.queryPage(ctx, f, o)
+	return typed.DecodePage[T](&s.core.codec, page, err)
+}
+
+func (s *spaceCore) queryPage(ctx context.Context, f Filter, o QueryOptions) (Page[Entry], error) {
 	o.OrderBy = s.codec.StoredOrder(o.OrderBy)
 	template, condition, err := typed.FilterFor(&s.typed, s.codec.BindSorted(s.g.current(s.def.ID), f, o.OrderBy))
 	if err != nil {
-		return Page[T]{}, err
+		return Page[Entry]{}, err
 	}
-	return s.codec.DecodePage(s.g.handle.QueryPage(ctx, &s.typed, template, condition, o, nil))
+	return s.g.handle.QueryPage(ctx, &s.typed, template, condition, o, nil)
 }
 
 // Count returns the number of entries that match a filter, archived ones included. A nil filter counts
 // all entries without scanning them.
 func (s *Space[T]) Count(ctx context.Context, f Filter) (int64, error) {
+	return s.core.count(ctx, f)
+}
+
+func (s *spaceCore) count(ctx context.Context, f Filter) (int64, error) {
 	template, condition, err := typed.FilterFor(&s.typed, s.codec.Bind(s.g.current(s.def.ID), f))
 	if err == nil {
 		err = s.g.handle.NeedLevelFor(ctx, condition)

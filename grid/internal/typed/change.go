@@ -109,7 +109,7 @@ func ownKey(def *space.Definition, key any) any {
 }
 
 // KeyField returns the value of T's key field for a key, or the keyDefaults for a composite one.
-func (c *Codec[T]) KeyField(given any) (any, error) {
+func (c *Codec) KeyField(given any) (any, error) {
 	key, err := Key(given)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (c *Codec[T]) KeyField(given any) (any, error) {
 	if c.routing >= 0 {
 		key = unrouted(key)
 	}
-	f := reflect.New(reflect.TypeFor[T]().Field(c.key).Type).Elem()
+	f := reflect.New(c.GoType.Field(c.key).Type).Elem()
 	switch {
 	case f.Kind() == reflect.String:
 		f.SetString(string(key))

@@ -16,19 +16,21 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// Codec converts between values of a struct type and entries, according to the type's tags.
-type Codec[T any] struct {
+// Codec converts between values of a struct type and entries, according to the type's tags. Its methods take a
+// value v as a pointer to the layout's GoType, which their comments call T. A type parameter would have all of them
+// compiled again for each struct.
+type Codec struct {
 	*Layout
 }
 
-// NewCodec returns the codec of T, or ErrInvalid if its tags are wrong.
-func NewCodec[T any]() (Codec[T], error) {
-	l, err := layoutOf(reflect.TypeFor[T]())
-	return Codec[T]{l}, err
+// NewCodec returns the codec of a struct type, or ErrInvalid if its tags are wrong.
+func NewCodec(t reflect.Type) (Codec, error) {
+	l, err := layoutOf(t)
+	return Codec{l}, err
 }
 
 // entryKey returns the key of v, whose encoding is value.
-func (c *Codec[T]) entryKey(def *space.Definition, v *T, value []byte) ([]byte, error) {
+func (c *Codec) entryKey(def *space.Definition, v any, value []byte) ([]byte, error) {
 	if !c.composite() {
 		return declared.Route(def, c.KeyOf(v), value), nil
 	}
@@ -38,7 +40,7 @@ func (c *Codec[T]) entryKey(def *space.Definition, v *T, value []byte) ([]byte, 
 
 // KeyOf returns the entry key of a value, unless that is composite: the text of its key field, prefixed with
 // {routing value} if T has a routing field and the key has no {tag} of its own.
-func (c *Codec[T]) KeyOf(v *T) []byte {
+func (c *Codec) KeyOf(v any) []byte {
 	f := reflect.ValueOf(v).Elem()
 	key := keyOf(f.Field(c.key))
 	if c.routing < 0 {
@@ -48,7 +50,7 @@ func (c *Codec[T]) KeyOf(v *T) []byte {
 }
 
 // LeaseOf returns the lease that a value asks for, 0 for the space's default.
-func (c *Codec[T]) LeaseOf(v *T) (time.Duration, error) {
+func (c *Codec) LeaseOf(v any) (time.Duration, error) {
 	if c.lease < 0 {
 		return 0, nil
 	}
@@ -69,7 +71,7 @@ func (c *Codec[T]) LeaseOf(v *T) (time.Duration, error) {
 
 // Entry encodes a value for writing to the space def, whose current definition may be nil. It is Encode followed
 // by Finish.
-func (c *Codec[T]) Entry(def, current *space.Definition, v *T, stored []byte) (Entry, error) {
+func (c *Codec) Entry(def, current *space.Definition, v any, stored []byte) (Entry, error) {
 	e, err := c.Encode(c.KeyDefinition(def, current), v)
 	if err != nil {
 		return Entry{}, err
@@ -78,7 +80,7 @@ func (c *Codec[T]) Entry(def, current *space.Definition, v *T, stored []byte) (E
 }
 
 // Encode returns the key, the lease and the fields of a value.
-func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
+func (c *Codec) Encode(def *space.Definition, v any) (Entry, error) {
 	if err := c.checkColumns(nil); err != nil {
 		return Entry{}, err
 	}
@@ -97,7 +99,7 @@ func (c *Codec[T]) Encode(def *space.Definition, v *T) (Entry, error) {
 // Finish merges an encoded value with the stored fields that it was read from, unless those are nil. It then
 // converts the result to the declared types, and rejects it if T could not decode that. The merge comes first,
 // because the zero that stands for a null may not fit its declared type.
-func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ Entry, err error) {
+func (c *Codec) Finish(current *space.Definition, e Entry, stored []byte) (_ Entry, err error) {
 	switch {
 	case stored == nil:
 	case current != nil && current.Source.Number != 0:
@@ -112,7 +114,7 @@ func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ 
 	if e.Value, err = declared.Value(current, e.Key, e.Kind, value); err != nil || bytes.Equal(e.Value, value) {
 		return e, err
 	}
-	if err := c.Plan.Unmarshal(e.Value, new(T)); err != nil {
+	if err := c.Plan.Unmarshal(e.Value, reflect.New(c.GoType).Interface()); err != nil {
 		return Entry{}, &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s could not read this entry in the types that space %q declares: %v", c.GoType, current.Name, err),
 			Hint: "give its fields the declared types",
@@ -122,7 +124,7 @@ func (c *Codec[T]) Finish(current *space.Definition, e Entry, stored []byte) (_ 
 }
 
 // Decode fills v from a stored value. The error names the entry.
-func (c *Codec[T]) Decode(e space.Entry, v *T) error {
+func (c *Codec) Decode(e space.Entry, v any) error {
 	if e.Kind.IsStructure() {
 		return c.inEntry(e, &space.Error{
 			Code: space.CodeWrongKind, Detail: "the entry is a " + structure.Kind(e.Kind).String() + ", not fields", Hint: "read it as a structure",
@@ -143,9 +145,14 @@ func (c *Codec[T]) Decode(e space.Entry, v *T) error {
 	return c.inEntry(e, err)
 }
 
+// DecodeEntry is Decode for an entry of the API.
+func (c *Codec) DecodeEntry(e Entry, v any) error {
+	return c.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, v)
+}
+
 // inEntry adds the key of an entry to an error of decoding it, or returns nil. Without e.Key it uses
 // the key field.
-func (c *Codec[T]) inEntry(e space.Entry, err error) error {
+func (c *Codec) inEntry(e space.Entry, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -161,7 +168,7 @@ func (c *Codec[T]) inEntry(e space.Entry, err error) error {
 
 // withTypedKey converts a key field that holds text to the type of T's key field. The field is
 // filled in as text when a writer supplies only the key.
-func (c *Codec[T]) withTypedKey(fields []byte) ([]byte, bool) {
+func (c *Codec) withTypedKey(fields []byte) ([]byte, bool) {
 	field, _ := msgp.Field(fields, c.keyName)
 	text, _, err := msgp.ReadString(field)
 	if err != nil || c.composite() {

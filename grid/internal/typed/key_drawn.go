@@ -70,7 +70,7 @@ func (l *Layout) drawnField(current *space.Definition, v reflect.Value) reflect.
 }
 
 // Draws reports whether a write of v with these options has to draw its key. One that needs an existing entry does not.
-func (c *Codec[T]) Draws(current *space.Definition, v *T, options []WriteOption) bool {
+func (c *Codec) Draws(current *space.Definition, v any, options []WriteOption) bool {
 	if !c.drawnField(current, reflect.ValueOf(v).Elem()).IsValid() {
 		return false
 	}
@@ -84,7 +84,7 @@ func (c *Codec[T]) Draws(current *space.Definition, v *T, options []WriteOption)
 // WriteDrawn gives v a key if it needs one, and calls write. If drawn is true, write must fail with ErrExists where an entry
 // has that key. Somebody may have chosen it without the grid's counter, so WriteDrawn then probes for a free one, with
 // exponential steps. A table's sequence is not moved for that. After a refusal the key is zero again.
-func (c *Codec[T]) WriteDrawn(current *space.Definition, v *T, from KeySource, write func(drawn bool) error) (err error) {
+func (c *Codec) WriteDrawn(current *space.Definition, v any, from KeySource, write func(drawn bool) error) (err error) {
 	f := c.drawnField(current, reflect.ValueOf(v).Elem())
 	if !f.IsValid() {
 		return write(false)

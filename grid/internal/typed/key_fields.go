@@ -135,30 +135,32 @@ func (l *Layout) routed(key, fields []byte) ([]byte, error) {
 
 // KeyArgument resolves the key of a call for the space def: a T, a pointer to one, or [Keys]. It returns what [Key]
 // accepts, and leaves other keys as they are.
-func (c *Codec[T]) KeyArgument(def *space.Definition, key any) any {
+func (c *Codec) KeyArgument(def *space.Definition, key any) any {
 	switch k := key.(type) {
 	case string, []byte:
 		return key
-	case *T:
-		if k != nil {
-			return c.keyOfStruct(def, k)
-		}
 	case Keys:
 		return c.keyOfValues(def, k)
 	case RoutedKey:
 		return RoutedKey{Routing: k.Routing, Key: c.routedPart(def, k.Key)}
-	case T:
-		return c.keyOfStruct(def, &k)
 	}
-	if c.Layout != nil && c.composite() {
+
+	switch t := reflect.TypeOf(key); {
+	case t == c.pointer && !reflect.ValueOf(key).IsNil():
+		return c.keyOfStruct(def, key)
+	case t == c.GoType:
+		v := reflect.New(t)
+		v.Elem().Set(reflect.ValueOf(key))
+		return c.keyOfStruct(def, v.Interface())
+	case c.composite():
 		return c.keyOfValues(def, Keys{key})
 	}
 	return key
 }
 
 // routedPart resolves the Key of a RoutedKey, which lacks the routing field.
-func (c *Codec[T]) routedPart(def *space.Definition, key any) any {
-	if values, ok := key.(Keys); ok && c.Layout != nil && len(values) == len(c.keyParts) {
+func (c *Codec) routedPart(def *space.Definition, key any) any {
+	if values, ok := key.(Keys); ok && len(values) == len(c.keyParts) {
 		fields, err := c.storedKeyFields(c.keyParts, values)
 		if err != nil {
 			return spelledKey{err: err}
@@ -169,10 +171,7 @@ func (c *Codec[T]) routedPart(def *space.Definition, key any) any {
 	return key
 }
 
-func (c *Codec[T]) keyOfStruct(def *space.Definition, v *T) any {
-	if c.Layout == nil { // the space is not open, which the call reports
-		return ""
-	}
+func (c *Codec) keyOfStruct(def *space.Definition, v any) any {
 	if !c.composite() && def.Routing == c.routingName {
 		return c.KeyOf(v)
 	}
@@ -184,10 +183,7 @@ func (c *Codec[T]) keyOfStruct(def *space.Definition, v *T) any {
 	return spelledKey{key, err}
 }
 
-func (c *Codec[T]) keyOfValues(def *space.Definition, values Keys) any {
-	if c.Layout == nil {
-		return ""
-	}
+func (c *Codec) keyOfValues(def *space.Definition, values Keys) any {
 	names := make([]string, len(c.keys))
 	for i, k := range c.keys {
 		names[i] = k.name

@@ -30,8 +30,9 @@ const maxLayoutDepth = 8
 // Layout is the parsed form of a struct type's tags.
 type Layout struct {
 	GoType  reflect.Type
-	key     int // field of the struct; -1 for a composite key
-	auto    int // -1 if there is none, as for the next two
+	pointer reflect.Type // to GoType
+	key     int          // field of the struct; -1 for a composite key
+	auto    int          // -1 if there is none, as for the next two
 	routing int
 	lease   int
 	keyName string // as space.Definition.Key
@@ -92,7 +93,7 @@ func layoutOf(t reflect.Type) (*Layout, error) {
 
 // readLayout parses the tags of a struct. names is as Layout.names.
 func readLayout(t reflect.Type, names map[string]string) (*Layout, error) {
-	l := &Layout{GoType: t, names: names, key: -1, auto: -1, routing: -1, lease: -1}
+	l := &Layout{GoType: t, pointer: reflect.PointerTo(t), names: names, key: -1, auto: -1, routing: -1, lease: -1}
 	if t.Kind() != reflect.Struct {
 		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s is not a struct", t), Hint: "use a struct type, or a Batch for raw values"}
 	}

@@ -189,7 +189,7 @@ func TestRefusedTags(t *testing.T) {
 // An entry with a routing field lies where the field says, unless its key says so
 // itself.
 func TestRoutedKeys(t *testing.T) {
-	c, err := NewCodec[ticket]()
+	c, err := NewCodec(reflect.TypeFor[ticket]())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,13 +29,13 @@ func (l *Layout) BindSorted(current *space.Definition, f Filter, orderBy string)
 }
 
 // DecodePage decodes the result of a query, or passes on its error.
-func (c *Codec[T]) DecodePage(page Page[Entry], err error) (Page[T], error) {
+func DecodePage[T any](c *Codec, page Page[Entry], err error) (Page[T], error) {
 	if err != nil {
 		return Page[T]{}, err
 	}
 	values := make([]T, len(page.Values))
-	for i, e := range page.Values {
-		if err := c.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &values[i]); err != nil {
+	for i := range values {
+		if err := c.DecodeEntry(page.Values[i], &values[i]); err != nil {
 			return Page[T]{}, err
 		}
 	}

@@ -55,9 +55,9 @@ func (l *Layout) validateRenames() error {
 	return nil
 }
 
-// CodecIn returns the codec of T for the entries of a space, without opening that.
-func CodecIn[T any](def *space.Definition) (Codec[T], error) {
-	c, err := NewCodec[T]()
+// CodecIn returns the codec of a struct type for the entries of a space, without opening that.
+func CodecIn(t reflect.Type, def *space.Definition) (Codec, error) {
+	c, err := NewCodec(t)
 	if err == nil {
 		c.Layout, err = c.In(def)
 	}

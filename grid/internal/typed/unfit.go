@@ -49,30 +49,58 @@ func Released(e Entry, reason error) *UnfitError {
 	return &UnfitError{Entry: e, Reason: reason, outcome: outcomeReleased}
 }
 
-// Taken decodes a removed entry. If that fails it returns the entry in the error, because no other
+// DecodeTaken decodes a removed entry. If that fails it returns the entry in the error, because no other
 // copy exists.
-func (c *Codec[T]) Taken(e space.Entry) (v T, err error) {
-	if err := c.Decode(e, &v); err != nil {
+func DecodeTaken[T any](c *Codec, e space.Entry) (v T, err error) {
+	if err := c.decodeTaken(e, &v); err != nil {
 		var none T
-		return none, &UnfitError{Entry: Detach(EntryOf(e)), Reason: err, outcome: outcomeTaken}
+		return none, err
 	}
 	return v, nil
 }
 
-// Changed decodes the result of a change. If that fails, the error says that the change has taken effect.
-func (c *Codec[T]) Changed(e Entry, version Version, fields int) (Changed[T], error) {
-	changed := Changed[T]{Version: version, Fields: fields}
-	if err := c.Decode(space.Entry{Key: e.Key, Value: e.Value, Kind: e.Kind}, &changed.Value); err != nil {
-		return changed, &UnfitError{Entry: Detach(e), Reason: err, outcome: outcomeChanged}
+func (c *Codec) decodeTaken(e space.Entry, v any) error {
+	if err := c.Decode(e, v); err != nil {
+		return &UnfitError{Entry: Detach(EntryOf(e)), Reason: err, outcome: outcomeTaken}
 	}
-	return changed, nil
+	return nil
 }
 
-// ChangedAll is Changed for the results of a change by filter. It returns all of them, with the errors joined.
-func (c *Codec[T]) ChangedAll(entries []Entry) (list []Changed[T], err error) {
-	for _, e := range entries {
-		changed, unfit := c.Changed(e, e.Version, 0)
-		list, err = append(list, changed), errors.Join(err, unfit)
+// DecodeChanged decodes the result of a change. If that fails, the error says that the change has taken effect.
+func DecodeChanged[T any](c *Codec, e Entry, version Version, fields int) (Changed[T], error) {
+	changed := Changed[T]{Version: version, Fields: fields}
+	err := c.decodeChanged(e, &changed.Value)
+	return changed, err
+}
+
+func (c *Codec) decodeChanged(e Entry, v any) error {
+	if err := c.DecodeEntry(e, v); err != nil {
+		return &UnfitError{Entry: Detach(e), Reason: err, outcome: outcomeChanged}
 	}
-	return list, err
+	return nil
+}
+
+// DecodeAllChanged is DecodeChanged for the results of a change by filter, which may have failed in part. It returns all
+// of them, and joins their errors to failed.
+func DecodeAllChanged[T any](c *Codec, entries []Entry, failed error) ([]Changed[T], error) {
+	if len(entries) == 0 {
+		return nil, failed
+	}
+	list := make([]Changed[T], len(entries))
+	return list, c.decodeAllChanged(entries, failed, func(i int, version Version) any {
+		list[i].Version = version
+		return &list[i].Value
+	})
+}
+
+// decodeAllChanged fills the value that place returns for each entry.
+func (c *Codec) decodeAllChanged(entries []Entry, failed error, place func(i int, version Version) any) error {
+	var unfit error
+	for i, e := range entries {
+		unfit = errors.Join(unfit, c.decodeChanged(e, place(i, e.Version)))
+	}
+	if unfit != nil {
+		return errors.Join(failed, unfit)
+	}
+	return failed
 }
