@@ -28,14 +28,21 @@ import (
 // Workers cannot claim from a space that archives at a memory limit or that a database owns, and an eviction policy
 // deletes jobs. Deploy accepts such a space; the workers log a warning, and the grid raises the alarm queue-unfit.
 func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, job *Job[T]) error, o WorkOptions) {
-	name, final, o := u.spaceName(jobs), o.FinalRefusals, o.withDefaults()
-	o.FinalRefusals = final
-	code := func(ctx context.Context, j *Job[T]) (err error) {
-		if j.Value, err = decodeIn(jobs, j.claim.Entry); err != nil {
-			return err
+	u.addClaim(u.spaceName(jobs), o, func(claim *grid.Claim) (*jobCore, func(context.Context) error) {
+		j := &Job[T]{Attempts: claim.Attempts, space: jobs}
+		return &j.core, func(ctx context.Context) (err error) {
+			if j.Value, err = decodeIn(jobs, claim.Entry); err != nil {
+				return err
+			}
+			return work(ctx, j)
 		}
-		return work(ctx, j)
-	}
+	})
+}
+
+// addClaim is Claim without the type of the jobs. newJob returns the empty core of a job, and the code of its attempt.
+func (u *Unit) addClaim(name string, given WorkOptions, newJob func(*grid.Claim) (*jobCore, func(context.Context) error)) {
+	o := given.withDefaults()
+	o.FinalRefusals = given.FinalRefusals
 	u.add("claim", name, func() {
 		u.instance.jobSpaces = append(u.instance.jobSpaces, name)
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return prepareJobs(ctx, g, name, o.Attempts) })
@@ -46,7 +53,8 @@ func Claim[T any](u *Unit, jobs *grid.Space[T], work func(ctx context.Context, j
 				if w.postpone(claim) || w.retire(claim, id) {
 					return nil
 				}
-				j := &Job[T]{Attempts: claim.Attempts, id: id, g: c.g, claim: claim, space: jobs}
+				j, code := newJob(claim)
+				j.id, j.g, j.claim = id, c.g, claim
 				interruption := w.interruption(claim)
 				if interruption == nil {
 					return j.attempt(w, code)

@@ -80,9 +80,9 @@ func runSchedule(w *worker, c *grid.Claim, s schedule, work func(context.Context
 		w.releaseClaim(c, grid.NackOptions{Uncounted: true, Delay: min(tick.At.Sub(now), clockCheckInterval)}, publish...)
 		return
 	}
-	j := &Job[Tick]{Value: tick, Attempts: c.Attempts, id: id, g: w.g, claim: c, onRelease: publish}
-	j.next = func() ([]byte, error) { return s.succeeded(task, jobstate.FailureOf(c.Entry.Value), w.g.Wall()) }
-	j.run(w, work)
+	j := &Job[Tick]{Value: tick, Attempts: c.Attempts, core: jobCore{id: id, g: w.g, claim: c, onRelease: publish}}
+	j.core.next = func() ([]byte, error) { return s.succeeded(task, jobstate.FailureOf(c.Entry.Value), w.g.Wall()) }
+	j.core.run(w, func(ctx context.Context) error { return work(ctx, j) })
 }
 
 // pending returns the next run of a task, and the latest scheduled time that this run covers. begun

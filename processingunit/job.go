@@ -21,10 +21,15 @@ type Job[T any] struct {
 	Value    T
 	Attempts int // earlier attempts that failed or whose process died
 
+	space *grid.Space[T] // nil for a schedule
+	core  jobCore
+}
+
+// jobCore is the part of a [Job] that does not depend on its type, so that it is compiled once.
+type jobCore struct {
 	id    string
 	g     *grid.Grid
 	claim *grid.Claim
-	space *grid.Space[T] // nil for a schedule
 	// next returns the value that replaces the entry when the job is done. If next is nil, the entry
 	// is removed.
 	next func() ([]byte, error)
@@ -43,12 +48,16 @@ type Job[T any] struct {
 // ID identifies the job, and is the same in every attempt and process. Pass it as the idempotency
 // key to the services that the job calls. It consists of the space and the entry's key, so distinct
 // jobs need distinct keys, even if they do not overlap in time.
-func (j *Job[T]) ID() string { return j.id }
+func (j *Job[T]) ID() string { return j.core.id }
 
 // Done completes the job and commits effect in the same transaction, over any partitions: see
 // grid.Grid.Transact. Only one attempt of a job can succeed in Done; the others get grid.ErrFenced.
 // effect may be run several times, and may be nil. Return Done's result from the job's function.
 func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error {
+	return j.core.done(ctx, effect)
+}
+
+func (j *jobCore) done(ctx context.Context, effect func(tx *grid.Tx) error) error {
 	return j.settle(func() error {
 		return j.g.Transact(ctx, func(tx *grid.Tx) error {
 			err := tx.Ack(j.claim)
@@ -70,7 +79,9 @@ func (j *Job[T]) Done(ctx context.Context, effect func(tx *grid.Tx) error) error
 // Snooze releases the job without counting an attempt. It is redelivered after d, at most an hour
 // later, and immediately after a cold start. A job that waits for a point in time must therefore
 // check the clock on every delivery. Return Snooze's result from the job's function.
-func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error {
+func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error { return j.core.snooze(ctx, d) }
+
+func (j *jobCore) snooze(ctx context.Context, d time.Duration) error {
 	j.snoozed.Store(true)
 	return j.settle(func() error {
 		o := grid.NackOptions{Delay: min(max(d, 0), space.MaxClaimLease), Uncounted: true}
@@ -82,7 +93,7 @@ func (j *Job[T]) Snooze(ctx context.Context, d time.Duration) error {
 	})
 }
 
-func (j *Job[T]) settle(end func() error) error {
+func (j *jobCore) settle(end func() error) error {
 	j.settling.Store(true)
 	err := end()
 	if err == nil {
@@ -93,12 +104,12 @@ func (j *Job[T]) settle(end func() error) error {
 
 // run makes one attempt, then acks or nacks the claim. It returns once the code has returned or the
 // unit stops.
-func (j *Job[T]) run(w *worker, code func(context.Context, *Job[T]) error) {
+func (j *jobCore) run(w *worker, code func(context.Context) error) {
 	w.awaitReturn(j.attempt(w, code))
 }
 
 // attempt is run without the wait for code that has been abandoned. The channel is closed once the code has returned.
-func (j *Job[T]) attempt(w *worker, code func(context.Context, *Job[T]) error) <-chan struct{} {
+func (j *jobCore) attempt(w *worker, code func(context.Context) error) <-chan struct{} {
 	ctx, cancel := context.WithCancelCause(w.working)
 	defer cancel(nil)
 	release := w.keepAlive(j.claim, func(err error) {
@@ -108,13 +119,13 @@ func (j *Job[T]) attempt(w *worker, code func(context.Context, *Job[T]) error) <
 	})
 	id := j.id // a saga extends j.id on the code's goroutine
 	returned, err := w.attempt(ctx, id, func(ctx context.Context) error {
-		err := code(ctx, j)
+		err := code(ctx)
 		switch {
 		case err != nil || j.settled.Load():
 		case j.settling.Load():
 			return errors.New("processingunit: Done or Snooze has failed, and the function has not returned the error")
 		default:
-			err = j.Done(ctx, nil)
+			err = j.done(ctx, nil)
 		}
 		if err == nil && j.undone != "" && !j.snoozed.Load() {
 			return undoneError(j.undone)

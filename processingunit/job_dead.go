@@ -49,8 +49,18 @@ type DeadJob[T any] struct {
 // OnDead panics if the unit has a function for that space already. Deploy fails if another queue has the same dead-letter
 // space.
 func OnDead[T any](u *Unit, queue *grid.Space[T], handle func(ctx context.Context, tx *grid.Tx, job DeadJob[T]) error) {
-	name, notices := u.spaceName(queue), new(grid.Space[struct{}])
-	noticeQueue := jobstate.NoticeQueue(name)
+	u.addOnDead(u.spaceName(queue), func(ctx context.Context, tx *grid.Tx, job DeadJob[grid.Entry]) error {
+		v, err := decodeIn(queue, job.Value) // for each run, which may change it
+		if err != nil {
+			return err
+		}
+		return handle(ctx, tx, DeadJob[T]{ID: job.ID, Value: v, Error: job.Error, Attempts: job.Attempts, At: job.At})
+	})
+}
+
+// addOnDead is OnDead for a function that decodes the job itself.
+func (u *Unit) addOnDead(name string, handle func(context.Context, *grid.Tx, DeadJob[grid.Entry]) error) {
+	noticeQueue, notices := jobstate.NoticeQueue(name), new(grid.Space[struct{}])
 	u.add("space", noticeQueue, func() {
 		u.spaces[notices] = noticeQueue
 		u.mu.rules = append(u.mu.rules, access.Rule{Right: access.Own, Name: name + "-dead"})
@@ -61,18 +71,13 @@ func OnDead[T any](u *Unit, queue *grid.Space[T], handle func(ctx context.Contex
 		})
 	})
 	Claim(u, notices, func(ctx context.Context, notice *Job[struct{}]) error {
-		death, value, ok := jobstate.ReadNotice(notice.claim.Entry.Value)
+		death, value, ok := jobstate.ReadNotice(notice.core.claim.Entry.Value)
 		if !ok {
 			return fmt.Errorf("the entry does not describe a dead job of queue %q", name)
 		}
-		f := &death.Failure
-		return notice.Done(ctx, func(tx *grid.Tx) error {
-			v, err := decodeIn(queue, grid.Entry{Key: death.Key, Value: value, Kind: grid.Fields}) // for each run, which may change it
-			if err != nil {
-				return err
-			}
-			return handle(ctx, tx, DeadJob[T]{ID: name + "/" + string(death.Key), Value: v, Error: f.Error, Attempts: f.Attempts, At: f.Last})
-		})
+		f, entry := &death.Failure, grid.Entry{Key: death.Key, Value: value, Kind: grid.Fields}
+		job := DeadJob[grid.Entry]{ID: name + "/" + string(death.Key), Value: entry, Error: f.Error, Attempts: f.Attempts, At: f.Last}
+		return notice.Done(ctx, func(tx *grid.Tx) error { return handle(ctx, tx, job) })
 	}, WorkOptions{})
 }
 

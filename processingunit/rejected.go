@@ -55,11 +55,11 @@ func OnRejected(u *Unit, spaceName string, handle func(ctx context.Context, tx *
 		})
 	})
 	Claim(u, jobs, func(ctx context.Context, job *Job[struct{}]) error {
-		decoded, err := rejected.Decode(job.claim.Entry.Value)
+		decoded, err := rejected.Decode(job.core.claim.Entry.Value)
 		if err != nil {
 			return unfitError{err}
 		}
-		r := Rejection{ID: string(job.claim.Entry.Key), Reason: decoded.Reason, At: decoded.At, Incomplete: decoded.Incomplete}
+		r := Rejection{ID: string(job.core.claim.Entry.Key), Reason: decoded.Reason, At: decoded.At, Incomplete: decoded.Incomplete}
 		for _, w := range decoded.Writes {
 			r.Writes = append(r.Writes, RejectedWrite(w))
 		}

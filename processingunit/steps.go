@@ -65,27 +65,27 @@ func (s saga[T]) index(name string) int {
 
 func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 	var at sagaProgress
-	if j.next != nil {
+	if j.core.next != nil {
 		return errors.New("processingunit: Steps is for Claim, and not for a schedule or a step")
 	}
-	if err := decode(j.claim.Entry, &at); err != nil {
+	if err := decode(j.core.claim.Entry, &at); err != nil {
 		return err
 	}
 	i := s.index(at.Step)
 	if i < 0 || at.Undo && s[i].Undo == nil {
 		return unfitError{fmt.Errorf("it is at step %q", at.Step)}
 	}
-	j.id += "/" + s[i].Name
+	j.core.id += "/" + s[i].Name
 	if at.Undo {
-		j.id += "/undo"
+		j.core.id += "/undo"
 		s.compensate(j, i, at.Refusal)
 		return s[i].Undo(ctx, j)
 	}
 	if i+1 < len(s) {
-		j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{Step: s[i+1].Name}) }
+		j.core.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{Step: s[i+1].Name}) }
 	}
 	err := s[i].Do(ctx, j)
-	if isRefusal(err) && !j.settled.Load() {
+	if isRefusal(err) && !j.core.settled.Load() {
 		s.compensate(j, i, err.Error())
 		return j.Done(ctx, nil)
 	}
@@ -95,14 +95,14 @@ func (s saga[T]) work(ctx context.Context, j *Job[T]) error {
 // compensate makes the job continue with the last step before i that has an Undo. If there is none,
 // the job completes the undo.
 func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
-	j.next = nil
+	j.core.next = nil
 	for _, step := range slices.Backward(s[:i]) {
 		if step.Undo != nil {
-			j.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{step.Name, true, refusal}) }
+			j.core.next = func() ([]byte, error) { return advancedValue(j, sagaProgress{step.Name, true, refusal}) }
 			return
 		}
 	}
-	j.undone = cmp.Or(refusal, "unknown")
+	j.core.undone = cmp.Or(refusal, "unknown")
 }
 
 // advancedValue returns the value of a job's entry at its next step. Fields that T does not have
@@ -110,8 +110,8 @@ func (s saga[T]) compensate(j *Job[T], i int, refusal string) {
 func advancedValue[T any](j *Job[T], to sagaProgress) ([]byte, error) {
 	def, t := j.space.Definition(), reflect.TypeFor[T]()
 	plan := gocodec.For(t).Renamed(gocodec.StoredNames(gocodec.StoredFields(t), &def))
-	stored := jobstate.Strip(j.claim.Entry.Value) // the next step has not failed yet
-	old, err := decodeIn(j.space, j.claim.Entry)
+	stored := jobstate.Strip(j.core.claim.Entry.Value) // the next step has not failed yet
+	old, err := decodeIn(j.space, j.core.claim.Entry)
 	fieldsOf := func(value []byte, failed error) map[string]any {
 		var v any
 		if failed == nil {

@@ -74,32 +74,35 @@ func Table[T any](u *Unit, name string, owner Owner) *grid.Space[T] {
 
 // TableWith is [Table] with options. It panics if they contradict each other or the owner.
 func TableWith[T any](u *Unit, name string, owner Owner, o TableOptions) *grid.Space[T] {
+	s := new(grid.Space[T])
+	u.addTable(s, reflect.TypeFor[T](), name, owner, o, openerOf(s))
+	return s
+}
+
+// addTable is TableWith for s, a *grid.Space of the struct type row.
+func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o TableOptions, open spaceOpener) {
 	if problem := o.problem(owner); problem != "" {
 		panic(fmt.Sprintf("processingunit: table %q of unit %q: %s", name, u.name, problem))
 	}
-	s := new(grid.Space[T])
 	u.add("space", name, func() {
 		u.spaces[s] = name
 		if len(u.tables.declared) == 0 {
 			u.mu.rules = append(u.mu.rules, unittables.WorkerRules(u.name)...)
 		}
 		u.tables.declared = append(u.tables.declared, unittables.Table{
-			Struct: tablefit.Describe(reflect.TypeFor[T]()),
+			Struct: tablefit.Describe(row),
 			Settings: unittables.Settings{
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
 			},
 		})
 		u.tables.opens = append(u.tables.opens, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenSpace[T](tablemode.With(ctx), g, name)
-			if err != nil {
+			if err := open(tablemode.With(ctx), g, name, grid.SpaceOptions{}); err != nil {
 				return err
 			}
-			*s = *opened
 			return u.awaitLoad(ctx, g, name)
 		})
 	})
-	return s
 }
 
 func (o *TableOptions) problem(owner Owner) string {

@@ -196,17 +196,30 @@ func Space[T any](u *Unit, name string) *grid.Space[T] {
 // SpaceWith is [Space] with a lease for the entries or a memory limit, as in grid.OpenSpaceWith.
 func SpaceWith[T any](u *Unit, name string, o grid.SpaceOptions) *grid.Space[T] {
 	s := new(grid.Space[T])
+	u.addSpace(s, name, o, openerOf(s))
+	return s
+}
+
+// addSpace is SpaceWith for s, a *grid.Space of any type.
+func (u *Unit) addSpace(s any, name string, o grid.SpaceOptions, open spaceOpener) {
 	u.add("space", name, func() {
 		u.spaces[s] = name
-		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error {
-			opened, err := grid.OpenSpaceWith[T](ctx, g, name, o)
-			if err == nil {
-				*s = *opened
-			}
-			return err
-		})
+		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return open(ctx, g, name, o) })
 	})
-	return s
+}
+
+// spaceOpener opens a declared space in place. It is all of a declaration that depends on the struct type, and so is
+// compiled for each.
+type spaceOpener func(ctx context.Context, g *grid.Grid, name string, o grid.SpaceOptions) error
+
+func openerOf[T any](s *grid.Space[T]) spaceOpener {
+	return func(ctx context.Context, g *grid.Grid, name string, o grid.SpaceOptions) error {
+		opened, err := grid.OpenSpaceWith[T](ctx, g, name, o)
+		if err == nil {
+			*s = *opened
+		}
+		return err
+	}
 }
 
 // View declares a view that the unit's code can read from memory, in handlers too. It is opened as by

@@ -71,8 +71,7 @@ type deadChange struct {
 // A change that fails or does not decode into T blocks later changes until it has used up its
 // attempts. It is then written to the space spacegrid.changes-dead.
 func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.Context, change Change[T]) error, o WorkOptions) {
-	spaceName, key, o := u.spaceName(s), watchPrefix(u.name)+name, o.withDefaults()
-	code := func(ctx context.Context, id string, e *grid.Event) (err error) {
+	u.addWatch(name, u.spaceName(s), o, func(ctx context.Context, id string, e *grid.Event) (err error) {
 		change := Change[T]{Kind: e.Kind, Key: string(e.Entry.Key), Cause: e.Cause, id: id}
 		if entry := eventEntry(e); entry.Value != nil {
 			if change.Value, err = decodeIn(s, entry); err != nil {
@@ -80,7 +79,12 @@ func Watch[T any](u *Unit, name string, s *grid.Space[T], hear func(ctx context.
 			}
 		}
 		return hear(ctx, change)
-	}
+	})
+}
+
+// addWatch is Watch for a function that decodes the event itself.
+func (u *Unit) addWatch(name, spaceName string, o WorkOptions, code func(ctx context.Context, id string, e *grid.Event) error) {
+	key, o := watchPrefix(u.name)+name, o.withDefaults()
 	u.add("watch", name, func() {
 		u.setups = append(u.setups, func(ctx context.Context, g *grid.Grid) error { return ensureTask(ctx, g, key) })
 		u.workers = append(u.workers, func(c *workerPool) {
