@@ -23,7 +23,7 @@ func (g *Group) RestartRaft() { signal(g.restart) }
 // WhileJoining calls f while a replica is being added, which raft then refuses.
 func (g *Group) WhileJoining(f func()) {
 	in := g.current.Load()
-	_ = g.withJoinSnapshot(func(*raft.Raft) raft.Future {
+	_ = g.withJoinSnapshot(ServerID{Member: "other", Incarnation: 1}, func(*raft.Raft) raft.Future {
 		signal(in.changed)
 		f()
 		return resolvedFuture{raft.ErrEnqueueTimeout}

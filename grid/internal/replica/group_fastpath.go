@@ -95,7 +95,13 @@ func (g *Group) openFastPath() {
 
 // withJoinSnapshot wraps start, which adds a replica, so that closeFastPath runs first. If the
 // replica is certainly not added, the fast path may reopen.
-func (g *Group) withJoinSnapshot(start func(*raft.Raft) raft.Future) func(*raft.Raft) raft.Future {
+//
+// Adding this replica itself leaves the fast path alone, because nobody else gets the log. The owner
+// asks for that if it has read the members just before the group was founded.
+func (g *Group) withJoinSnapshot(id ServerID, start func(*raft.Raft) raft.Future) func(*raft.Raft) raft.Future {
+	if id == g.cfg.Self {
+		return start
+	}
 	return func(r *raft.Raft) raft.Future {
 		err := g.closeFastPath(r, 1)
 		if err == nil {

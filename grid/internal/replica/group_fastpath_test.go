@@ -308,3 +308,21 @@ func TestWhoIsNotAloneIsNotChangedDirectly(t *testing.T) {
 		}
 	})
 }
+
+// A replica that is asked to add itself has no other one afterwards, so its fast path stays open.
+func TestAloneAfterAddingItself(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 6, false)
+		defer c.close()
+		a := c.alone("a")
+		self := a.group.Status().Members[0].ID
+		if err := errors.Join(a.group.AddLearner(t.Context(), self), a.group.AddVoter(t.Context(), self)); err != nil {
+			t.Fatal(err)
+		}
+		if !a.direct("k", "1") {
+			t.Fatal("the fast path has been closed")
+		}
+		c.join(a, c.start("b", 1, nil))
+		c.agree(map[string]string{"k": "1"})
+	})
+}

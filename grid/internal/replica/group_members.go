@@ -33,7 +33,7 @@ var ErrChanging = errors.New("replica: an earlier change is not agreed on yet; t
 // For AddLearner, AddVoter and Remove, ErrIndeterminate means that the change may still take
 // effect, and retrying is safe. ErrChanging means that an earlier change has to commit first.
 func (g *Group) AddLearner(ctx context.Context, id ServerID) error {
-	return g.change(ctx, id, g.withJoinSnapshot(func(r *raft.Raft) raft.Future {
+	return g.change(ctx, id, g.withJoinSnapshot(id, func(r *raft.Raft) raft.Future {
 		return r.AddNonvoter(id.raftID(), id.raftAddress(), 0, g.cfg.Timing.Election)
 	}))
 }
@@ -51,7 +51,7 @@ func (g *Group) AddVoter(ctx context.Context, id ServerID) error {
 	if !g.CaughtUp(id) && !slices.Contains(in.voters(), id.raftID()) {
 		return fmt.Errorf("%w: %v", ErrNotCaughtUp, id)
 	}
-	return g.change(ctx, id, g.withJoinSnapshot(func(r *raft.Raft) raft.Future {
+	return g.change(ctx, id, g.withJoinSnapshot(id, func(r *raft.Raft) raft.Future {
 		change := r.AddVoter(id.raftID(), id.raftAddress(), 0, g.cfg.Timing.Election)
 		g.barrierAfterChange(r)
 		return change
