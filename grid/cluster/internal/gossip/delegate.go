@@ -47,7 +47,7 @@ func (d *delegate) NodeMeta(int) []byte {
 }
 
 // NotifyAlive refuses members whose description does not read, or describes
-// somebody else, and those of another cluster.
+// somebody else, and those of another cluster. It also refuses an early echo of this member.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
@@ -56,7 +56,25 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	if string(m.Member) != n.Name {
 		return fmt.Errorf("cluster: member %q describes itself as %q", n.Name, m.Member)
 	}
+	if d.isEarlyEcho(n) {
+		return fmt.Errorf("cluster: member %q hears of an earlier run before it has started", n.Name)
+	}
 	return d.refuseForeign(n, &m)
+}
+
+// isEarlyEcho reports whether n is another run of this member, and the library has no record of this run yet.
+//
+// The library listens before it makes that record. If it refutes an echo just then, it keeps the echo as its own record,
+// and discards the true one as outdated. With the address of the earlier run, the member would stay unreachable, and
+// panic once that record had been dropped as dead.
+func (d *delegate) isEarlyEcho(n *memberlist.Node) bool {
+	if n.Name != string(d.cfg.Meta.Member) {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, recorded := d.mu.peers[n.Name]
+	return !recorded && !bytes.Equal(n.Meta, d.mu.meta)
 }
 
 // NotifyMerge refuses to join, or be joined by, members of which all that belong to a cluster

@@ -64,7 +64,10 @@ type Gossip struct {
 
 // StartGossip listens and begins to look for the seeds; it does not wait for
 // them. The member is known to itself at once.
-func StartGossip(cfg GossipConfig) (*Gossip, error) {
+func StartGossip(cfg GossipConfig) (*Gossip, error) { return startGossip(cfg, memberlist.Create) }
+
+// startGossip is StartGossip with a function that starts the library, so that a test can delay its steps.
+func startGossip(cfg GossipConfig, create func(*memberlist.Config) (*memberlist.Memberlist, error)) (*Gossip, error) {
 	meta, err := cfg.Meta.encode()
 	if err != nil {
 		return nil, err
@@ -96,7 +99,7 @@ func StartGossip(cfg GossipConfig) (*Gossip, error) {
 		g.cancel()
 		return nil, err
 	}
-	if g.list, err = memberlist.Create(conf); err != nil {
+	if g.list, err = create(conf); err != nil {
 		g.cancel()
 		_ = conf.Transport.Shutdown() // of a transport that nobody used: why Create failed is what counts
 		return nil, fmt.Errorf("cluster: start gossip: %w", err)

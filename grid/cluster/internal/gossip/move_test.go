@@ -1,9 +1,13 @@
 package gossip
 
 import (
+	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // startAt starts a run of a member on a host of the virtual network.
@@ -84,6 +88,74 @@ func TestRestartedMembersAreFollowed(t *testing.T) {
 			})
 		})
 	}
+}
+
+// echoFirst makes the library handle an echo of this member after it has numbered the member's first record, and
+// before it has stored it.
+type echoFirst struct {
+	*delegate
+	heard chan struct{}
+	once  sync.Once
+}
+
+// NodeMeta is called just before the record is numbered.
+func (e *echoFirst) NodeMeta(limit int) []byte {
+	<-e.heard
+	return e.delegate.NodeMeta(limit)
+}
+
+// NotifyAlive is called under the lock that storing needs. Virtual time does not pass while somebody waits for a lock,
+// so it yields instead of sleeping.
+func (e *echoFirst) NotifyAlive(n *memberlist.Node) error {
+	if n.Name == string(e.cfg.Meta.Member) {
+		e.once.Do(func() {
+			close(e.heard)
+			for range 10_000 {
+				runtime.Gosched()
+			}
+		})
+	}
+	return e.delegate.NotifyAlive(n)
+}
+
+// A member that hears of its earlier run while it starts keeps its own address and description. That happens if it
+// has taken over the address of another member, to which the news of the earlier run is still being sent.
+func TestAnEarlyEchoIsNotAdopted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newClique(t)
+		defer c.close()
+		seed, b := c.startAt("a", metaOf("a")).self.String(), metaOf("b")
+		c.startAt("b", b, seed)
+		c.startAt("d", metaOf("d"), seed)
+		c.everybodySees(time.Minute, map[string]string{"a": "b:alive d:alive", "b": "a:alive d:alive"})
+
+		// The address of d gets a new transport, at which the news of b waits.
+		c.members["d"].Close()
+		delete(c.members, "d")
+		transport := c.net.Transport("d")
+		b.StateVersion++
+		if err := c.members["b"].UpdateMeta(b); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		c.members["b"].Close()
+
+		b.Boot++
+		cfg := GossipConfig{Meta: b, Cluster: "test", Transport: transport, Seeds: []string{seed}}
+		moved, err := startGossip(cfg, func(conf *memberlist.Config) (*memberlist.Memberlist, error) {
+			e := &echoFirst{delegate: conf.Delegate.(*delegate), heard: make(chan struct{})}
+			conf.Delegate, conf.Alive = e, e
+			return memberlist.Create(conf)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.members["b"] = moved
+		if got := moved.self.String(); got != transport.Addr() {
+			t.Fatalf("it takes %s for its address, and listens at %s", got, transport.Addr())
+		}
+		within(t, time.Minute, "b is known at its new address", func() bool { return c.knownEverywhere(moved, b) })
+	})
 }
 
 // A process that runs on a copy of a member's directory has a later boot, but does not displace that
