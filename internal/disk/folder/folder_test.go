@@ -297,6 +297,31 @@ func TestFailureInClose(t *testing.T) {
 	}
 }
 
+// A log that a failed Pebble syncs after Close meets no error of the folder's own, at which Pebble would end the process.
+func TestLateSyncAfterAFailure(t *testing.T) {
+	f := mustOpen(t, vfs.NewMem())
+	log, err := f.guard.Create(dir+"/999999"+logSuffix, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	names, err := f.guard.OpenDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = log.Write([]byte("record"))
+	if err := errors.Join(err, names.Sync(), names.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	f.Fail(errors.New("a flush has failed"))
+	if err := f.Close(); !errors.Is(err, ErrFailed) {
+		t.Errorf("closing: %v", err)
+	}
+	if err := errors.Join(log.SyncData(), log.Close()); err != nil {
+		t.Errorf("the late sync: %v", err)
+	}
+}
+
 // Whoever writes is released even by a Pebble that never comes back.
 func TestReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

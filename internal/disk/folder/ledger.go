@@ -449,12 +449,13 @@ func (l *ledger) length(name string) (n int64, tracked bool) {
 	return t.written.bytes, true
 }
 
-// synced notes that a file is on disk up to a place.
+// synced notes that a file is on disk up to a place. After close it notes nothing, and succeeds: a commit that a failure
+// has left behind may still be closing a write-ahead log, and Pebble would end the process at an error there.
 func (l *ledger) synced(name string, to claim) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.mu.files[name]
-	if t == nil || t.synced == to {
+	if t == nil || t.synced == to || l.mu.ended {
 		return nil
 	}
 	t.synced = to
