@@ -17,19 +17,19 @@ import (
 
 const pagePath = "../../docs/redis-commands.md"
 
-var update = flag.Bool("update", false, "write the table of commands into docs/redis-commands.md")
+var update = flag.Bool("update", false, "write the generated lists and tables into the manual")
 
 // docs/redis-commands.md lists the commands that there are. Its table is made here:
 //
 //	go test ./gateway/resp -run TestPageListsTheCommands -update
 func TestPageListsTheCommands(t *testing.T) {
-	checkSection(t, "commands", commandTables())
-	checkSection(t, "syntax", syntaxBlock())
+	checkSection(t, pagePath, "commands", commandTables())
+	checkSection(t, pagePath, "syntax", syntaxBlock())
 }
 
-// checkSection compares what stands between the marks of a name with text.
-func checkSection(t *testing.T, name string, text []byte) {
-	path, begin, end := pagePath, "<!-- "+name+" -->\n", "<!-- /"+name+" -->\n"
+// checkSection compares what stands between the marks of a name in a page with text.
+func checkSection(t *testing.T, path, name string, text []byte) {
+	begin, end := "<!-- "+name+" -->\n", "<!-- /"+name+" -->\n"
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func checkSection(t *testing.T, name string, text []byte) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s does not list the commands that there are: run this test with -update", path)
+		t.Fatalf("the %s in %s are not those of the code: change them there, and run this test with -update", name, path)
 	}
 	if err := os.WriteFile(path, want, 0o644); err != nil {
 		t.Fatal(err)
