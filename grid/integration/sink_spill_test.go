@@ -11,9 +11,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 )
+
+// emptyDisk is the real file system, but always reports that it is empty. A member spills nothing to a disk that is
+// nearly full, and that of the machine may be.
+type emptyDisk struct{ vfs.FS }
+
+func (emptyDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 40, TotalBytes: 1 << 40}, nil
+}
 
 // A database is down for so long that its changes exceed memory. They spill to disk, survive a
 // restart of the member, and arrive once and in order. Backpressure starts when the disk quota is
@@ -25,6 +35,7 @@ func TestBacklogOnDisk(t *testing.T) {
 		Name: "m1", Dir: t.TempDir(), Partitions: 4, Sinks: map[string]grid.SinkKind{"journal": kind(db)},
 		OnFatal: func(err error) { t.Error(err) },
 		Tune: func(n *cluster.NodeConfig) {
+			n.Logs.FS = emptyDisk{vfs.Default}
 			n.RetentionBytes, n.BacklogBytes, n.SpillBytes, n.SnapshotLogBytes = memory/4, memory, disk, 1<<20
 		},
 	}
@@ -105,7 +116,10 @@ func TestCriticalMemorySpillsTheChangelog(t *testing.T) {
 	var needed atomic.Int64
 	config := grid.Config{
 		Name: "m1", Dir: t.TempDir(), Partitions: 2, MaxMemory: maxMemory, OnFatal: func(err error) { t.Error(err) },
-		Tune: func(n *cluster.NodeConfig) { n.BacklogBytes, n.NeededMemory = backlog, needed.Load },
+		Tune: func(n *cluster.NodeConfig) {
+			n.Logs.FS = emptyDisk{vfs.Default}
+			n.BacklogBytes, n.NeededMemory = backlog, needed.Load
+		},
 	}
 	g, err := grid.Open(t.Context(), config)
 	must(t, err)
