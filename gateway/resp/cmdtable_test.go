@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func line(words ...string) Command {
@@ -94,7 +96,7 @@ func TestTableResolves(t *testing.T) {
 		}
 	}
 	command := line("CLIENT", "GETNAME")
-	if n := testing.AllocsPerRun(100, func() { table.Resolve(command) }); n != 0 {
+	if n := memorytest.Allocations(0, 100, func() { table.Resolve(command) }); n != 0 {
 		t.Errorf("a lookup allocates %v times", n)
 	}
 }

@@ -4,29 +4,30 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Loading and deleting a library allocate about as much beside 900 others as beside 100.
 func TestCostOfALibraryIsConstant(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		p := connectTo(t, CommandsConfig{Grid: c.Member(0)})
 		load := func(name string) { p.expectPrefix(t, `"l`, "FUNCTION", "LOAD", libraryWith(name, "return 1")) }
 		remove := func(name string) { p.check(t, "+OK", "FUNCTION", "DELETE", name) }
 		allocated := func(hundred int, do func(string)) uint64 {
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			for i := range 100 {
-				do(fmt.Sprint("l", 100*hundred+i))
-			}
-			runtime.ReadMemStats(&after)
-			return after.TotalAlloc - before.TotalAlloc
+			return memorytest.Sample(func() {
+				for i := range 100 {
+					do(fmt.Sprint("l", 100*hundred+i))
+				}
+			})
 		}
 		var loads, deletes [10]uint64
 		for i := range loads {

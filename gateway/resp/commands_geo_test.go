@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
@@ -99,6 +99,9 @@ func TestGeoAgainstRedis(t *testing.T) {
 // A search reads only the ranges around its area, in pages: it takes a small part of the memory that a read of the
 // whole set takes, and finds more members than a page has.
 func TestGeoSearchReadsRanges(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	const side = 150
 	_, address := startCommands(t, CommandsConfig{})
 	p, add := dialPeer(t, address), []string{"GEOADD", "grid"}
@@ -108,10 +111,11 @@ func TestGeoSearchReadsRanges(t *testing.T) {
 	p.check(t, strconv.Itoa(side*side), add...)
 	p.check(t, strconv.Itoa(side*side), strings.Fields("GEOSEARCHSTORE all grid FROMMEMBER 0 BYRADIUS 5000 km")...)
 	p.check(t, `["22499"]`, strings.Fields("GEOSEARCH grid FROMMEMBER 0 BYRADIUS 5000 km DESC COUNT 1")...)
-	cost := func(line string) uint64 {
-		return allocatedBy(func() { p.check(t, `["0"]`, strings.Fields(line)...) })
+	cost := func(bound uint64, line string) uint64 {
+		return memorytest.Allocated(bound, func() { p.check(t, `["0"]`, strings.Fields(line)...) })
 	}
-	if near, whole := cost("GEOSEARCH grid FROMMEMBER 0 BYRADIUS 1 km"), cost("GEOSEARCH grid FROMMEMBER 0 BYRADIUS 5000 km COUNT 1"); near > whole/10 {
+	whole := cost(0, "GEOSEARCH grid FROMMEMBER 0 BYRADIUS 5000 km COUNT 1")
+	if near := cost(whole/10, "GEOSEARCH grid FROMMEMBER 0 BYRADIUS 1 km"); near > whole/10 {
 		t.Errorf("a small area takes %d bytes, and the whole set %d", near, whole)
 	}
 }
@@ -140,14 +144,6 @@ func TestGeoSearchSeesOneMoment(t *testing.T) {
 		done.Store(true)
 		moving.Wait()
 	})
-}
-
-func allocatedBy(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
 }
 
 // A store needs the right to write its destination, and a search or a merge the right to read each source.

@@ -2,7 +2,6 @@ package resp
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // eachRoute runs a test with a client of each kind of grid that carries batches out in its own way.
@@ -116,6 +116,9 @@ func TestARefusedCommandInAPipelineFailsAlone(t *testing.T) {
 
 // A command on very many keys answers for all of them, and takes memory near its own size.
 func TestCommandsOnVeryManyKeys(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	_, address := startCommands(t, CommandsConfig{})
 	p := dialPeer(t, address)
 	const n = 100_000
@@ -146,14 +149,10 @@ func TestCommandsOnVeryManyKeys(t *testing.T) {
 	}
 	p.check(t, "0", "DBSIZE")
 
+	const mostPerKey = 600
 	del := append([]string{"DEL"}, keys...)
-	var before, after runtime.MemStats
-	runtime.GC() // twice: this empties the pool of batches that have grown already
-	runtime.GC()
-	runtime.ReadMemStats(&before)
-	p.check(t, "0", del...)
-	runtime.ReadMemStats(&after)
-	if perKey := (after.TotalAlloc - before.TotalAlloc) / n; perKey > 600 {
-		t.Errorf("DEL has allocated %d bytes for each key", perKey)
+	memorytest.EmptyPools() // of batches that have grown already
+	if perKey := memorytest.Allocated(mostPerKey*n, func() { p.check(t, "0", del...) }) / n; perKey > mostPerKey {
+		t.Errorf("DEL has allocated %d bytes for each key; it takes about 370 in place, and 1,120 through the log", perKey)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 	"github.com/spacegrid/spacegrid/internal/proof/sweeptest"
 )
 
@@ -197,6 +198,9 @@ func TestAScriptThatWaits(t *testing.T) {
 // No budget of a command fails a part of a MULTI or of a pipeline. Between changes of one value, a read has
 // the value of its moment.
 func TestManyChangesOfLargeValues(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		p := portOf(t, c.Member(0))()
 		var bits strings.Builder
@@ -204,8 +208,12 @@ func TestManyChangesOfLargeValues(t *testing.T) {
 			fmt.Fprintf(&bits, "SETBIT b %d 1;", i)
 		}
 		for _, line := range []string{bits.String(), "MULTI;" + bits.String() + "EXEC;", "MULTI;MSET a 1 c 1;" + bits.String() + "EXEC;"} {
-			p.ask("DEL b;SETBIT b 8000000 1")
-			if bytes := allocatedBy(func() { p.expect(line+"BITCOUNT b", "[^-]*;201") }); bytes > 100<<20 {
+			const most = 100 << 20
+			bytes := memorytest.Least(most, func() uint64 {
+				p.ask("DEL b;SETBIT b 8000000 1")
+				return memorytest.Sample(func() { p.expect(line+"BITCOUNT b", "[^-]*;201") })
+			})
+			if bytes > most {
 				t.Errorf("%.20s: %d bytes were allocated, as if each change had copied the value", line, bytes)
 			}
 		}

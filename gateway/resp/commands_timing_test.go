@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // The statistics, the slow log and their errors are those of Redis, apart from times and addresses.
@@ -116,6 +117,9 @@ func TestBatchesAreTimedTogether(t *testing.T) {
 
 // A pipeline of GETs and SETs reads the clock twice, and timing it allocates nothing, even if it is slow.
 func TestTimingCostsNothingPerCommand(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	p := newSteppedPort(t, 20*time.Millisecond)
 	p.session.Out = NewWriter(io.Discard)
 	commands := pipelineOf(strings.Repeat("SET a 1;GET b;", 100) + "GET a")

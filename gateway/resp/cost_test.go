@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -169,6 +170,9 @@ func TestRoundTripsAcrossGroups(t *testing.T) {
 
 // No kind of request allocates more than its budget. The race detector empties pools, and so gets twice as much.
 func TestAllocations(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		c.Deploy(shopUnit)
 		client := &costClient{t, c.Member(0), portOf(t, c.Member(0))()}
@@ -176,7 +180,7 @@ func TestAllocations(t *testing.T) {
 			if testing.Short() {
 				kind.allocations *= 2
 			}
-			n := testing.AllocsPerRun(costRuns, func() { kind.send(client) })
+			n := memorytest.Allocations(kind.allocations, costRuns, func() { kind.send(client) })
 			if t.Logf("%s: %v", kind.name, n); n > kind.allocations {
 				t.Errorf("%s: %v allocations, want at most %v", kind.name, n, kind.allocations)
 			}

@@ -3,15 +3,18 @@ package web_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/gateway/web"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // A huge list in any body is refused with its limit, and costs little more than the body.
 func TestHugeListsAreRefusedEarly(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	d := open(t, web.Config{})
 	d.want(201, "POST", "/v1/spaces", `{"name":"keyed","key":"id"}`)
 	const in = "/v1/spaces/default"
@@ -42,18 +45,18 @@ func TestHugeListsAreRefusedEarly(t *testing.T) {
 		{"POST", "/v1/units/u/h", `{"key":OBJECTS}`, "more than 16"},
 	} {
 		body := strings.NewReplacer("OBJECTS", objects, "TEXTS", texts).Replace(c.body)
-		r := httptest.NewRequestWithContext(t.Context(), c.method, "http://localhost"+c.path, strings.NewReader(body))
-		if strings.HasSuffix(c.path, "?lines") {
-			r.Header.Set("Content-Type", "application/jsonl")
-		}
-		w := httptest.NewRecorder()
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		d.server.ServeHTTP(w, r)
-		runtime.ReadMemStats(&after)
 		// Reading a body of unknown length allocates twice its size, and twice that under the race detector.
-		used := after.TotalAlloc - before.TotalAlloc
-		if w.Code < http.StatusBadRequest || !strings.Contains(w.Body.String(), c.says) || used > 8*uint64(len(body)) {
+		most := 8 * uint64(len(body))
+		var w *httptest.ResponseRecorder
+		used := memorytest.Allocated(most, func() {
+			r := httptest.NewRequestWithContext(t.Context(), c.method, "http://localhost"+c.path, strings.NewReader(body))
+			if strings.HasSuffix(c.path, "?lines") {
+				r.Header.Set("Content-Type", "application/jsonl")
+			}
+			w = httptest.NewRecorder()
+			d.server.ServeHTTP(w, r)
+		})
+		if w.Code < http.StatusBadRequest || !strings.Contains(w.Body.String(), c.says) || used > most {
 			t.Errorf("%s %s %.50s: %d bytes allocated for %d; status %d, %.300s", c.method, c.path, c.body, used, len(body), w.Code, w.Body)
 		}
 	}

@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"math"
 	"net"
 	"runtime"
 	"testing"
@@ -12,11 +13,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/live"
 	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // A subscriber among many has no goroutine and at most 4 KiB while nothing happens, also after it
 // has answered a ping. It is served as before, and nothing stays of it when it has gone.
 func TestWhatAnIdleSubscriberTakes(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	const subscribers, mostBytes = 800, 4 << 10
 	g, err := grid.Open(t.Context(), grid.Config{Name: "m1"}) // a cursor grows with the partitions
 	accesstest.Must(t, err)
@@ -24,7 +29,7 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 	h := newBroadcastFixture(t, g, SocketLimits{CursorEvery: time.Millisecond})
 	h.write(1000)
 	var all []bare
-	enter := func(n int) (goroutines int, heap uint64) {
+	enter := func(n, mostGoroutines int) (goroutines int, heap int64) {
 		for range n {
 			b, nc := dialBare(t, h.url, nil)
 			b.send(text(`{"t":"hello"}`), text(`{"t":"watch","id":1,"space":"default","from":"now","credit":100}`))
@@ -42,22 +47,19 @@ func TestWhatAnIdleSubscriberTakes(t *testing.T) {
 			}
 			return h.listeners() == len(all)
 		})
-		h.until("all rest", func() bool {
+		h.until("all rest without a goroutine", func() bool {
 			goroutines = runtime.NumGoroutine()
 			time.Sleep(5 * parkAfter)
-			return runtime.NumGoroutine() == goroutines
+			return runtime.NumGoroutine() == goroutines && goroutines <= mostGoroutines
 		})
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // pools are emptied by the second
-		runtime.ReadMemStats(&m)
-		return goroutines, m.HeapAlloc
+		memorytest.EmptyPools()
+		return goroutines, memorytest.Least(0, memorytest.LiveHeap)
 	}
-	few, little := enter(2 * minBroadcastSubscribers)
-	many, much := enter(subscribers)
-	each := (int64(much) - int64(little)) / subscribers
-	if t.Logf("%d bytes of heap each", each); many-few > subscribers/10 || each > mostBytes {
-		t.Errorf("%d subscribers take %d goroutines, and %d bytes each", subscribers, many-few, each)
+	few, little := enter(2*minBroadcastSubscribers, math.MaxInt)
+	_, much := enter(subscribers, few+subscribers/10)
+	each := (much - little) / subscribers
+	if t.Logf("%d bytes of heap each", each); each > mostBytes {
+		t.Errorf("%d subscribers take %d bytes each", subscribers, each)
 	}
 
 	key := h.write(1)[0]

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"math/rand/v2"
-	"runtime"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -11,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/capacity"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // defineModel runs the leader's batches on bare partitions.
@@ -105,33 +105,35 @@ func TestDefiningOnlyChangesMissesNothing(t *testing.T) {
 
 // An idle member allocates little more with many empty spaces than with one.
 func TestIdleSpacesCostLittle(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, spaces = 32, 256
 		n := alone(t, NodeConfig{Partitions: partitions})
-		idle := func() uint64 {
+		idle := func(bound uint64) uint64 {
 			time.Sleep(time.Minute)
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			for range 10 {
-				time.Sleep(time.Second)
-				inspector{n}.Sample()
-				h := n.replicaOf(1)
-				_ = h.Raft.Inspect(t.Context(), func() { // as the sample of a member with a store does
-					for _, p := range h.FSM.All() {
-						capacity.StoreHasArchive(p, nil, false)
-					}
-				})
-			}
-			runtime.ReadMemStats(&after)
-			return after.TotalAlloc - before.TotalAlloc
+			return memorytest.Allocated(bound, func() {
+				for range 10 {
+					time.Sleep(time.Second)
+					inspector{n}.Sample()
+					h := n.replicaOf(1)
+					_ = h.Raft.Inspect(t.Context(), func() { // as the sample of a member with a store does
+						for _, p := range h.FSM.All() {
+							capacity.StoreHasArchive(p, nil, false)
+						}
+					})
+				}
+			})
 		}
-		few := idle()
+		few := idle(0)
 		for i := range spaces {
 			if _, err := n.Router().Control(t.Context(), &CreateSpace{Definition: space.Definition{Name: "s" + strconv.Itoa(i)}}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if many := idle(); many > few+10*partitions*spaces*16 {
+		most := few + 10*partitions*spaces*16
+		if many := idle(most); many > most {
 			t.Errorf("ten idle seconds allocate %d bytes with %d spaces, and %d with one", many, spaces, few)
 		}
 	})

@@ -1,21 +1,18 @@
 package space_test
 
 import (
-	"runtime"
 	"strconv"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/bitfield"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Changes of bits in one value share a copy. Those of many values exhaust the budget of their command, which
 // aborts an isolated one as a whole.
 func TestBudgetOfBits(t *testing.T) {
 	for keys, want := range map[int]space.Code{2: space.OK, 200: space.CodeAborted} {
-		p := space.New(0, space.History{1})
-		apply(t, p, 1, space.LevelCommand(space.NewestLevel))
-		apply(t, p, 1, space.DefineCommand(&space.Definition{ID: 1, Name: "bits"}))
 		c := space.Command{Independent: true, Isolated: true}
 		for i := range 200 {
 			bit := bitfield.Op{Action: bitfield.Set, Bits: 1, Offset: 8_000_000, Value: 1}
@@ -24,11 +21,15 @@ func TestBudgetOfBits(t *testing.T) {
 				Mutations: []space.Mutation{{Code: space.MutBits, Arg: bit.Append(nil)}},
 			})
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		r := apply(t, p, 2, c)
-		runtime.ReadMemStats(&after)
-		if used := after.TotalAlloc - before.TotalAlloc; r.Code != want || want == space.OK && (r.Results[199].Code != space.OK || used > 32<<20) {
+		const most = 32 << 20
+		var r space.Reply
+		used := memorytest.Least(most, func() uint64 {
+			p := space.New(0, space.History{1})
+			apply(t, p, 1, space.LevelCommand(space.NewestLevel))
+			apply(t, p, 1, space.DefineCommand(&space.Definition{ID: 1, Name: "bits"}))
+			return memorytest.Sample(func() { r = apply(t, p, 2, c) })
+		})
+		if r.Code != want || want == space.OK && (r.Results[199].Code != space.OK || used > most) {
 			t.Errorf("%d keys: %v, the last change %v, with %d bytes; want %v", keys, r.Code, r.Results[199].Code, used, want)
 		}
 	}

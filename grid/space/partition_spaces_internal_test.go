@@ -2,11 +2,12 @@ package space
 
 import (
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func numbered(id ID) *Definition {
@@ -21,21 +22,13 @@ func withSpaces(t *testing.T, n int) *Partition {
 	return p
 }
 
-func allocatedBytes(fn func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	fn()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
 // Eight times as many spaces allocate about eight times as much to define, to restore and to load.
 func TestManySpacesCostLinearWork(t *testing.T) {
-	cost := func(n int) (costs [3]uint64) {
+	cost := func(n int, bounds [3]uint64) (costs [3]uint64) {
 		var p *Partition
-		costs[0] = allocatedBytes(func() { p = withSpaces(t, n) })
-		costs[1] = allocatedBytes(func() { restored(t, p) })
-		costs[2] = allocatedBytes(func() {
+		costs[0] = memorytest.Allocated(bounds[0], func() { p = withSpaces(t, n) })
+		costs[1] = memorytest.Allocated(bounds[1], func() { restored(t, p) })
+		costs[2] = memorytest.Allocated(bounds[2], func() {
 			l := NewLoader(Loaded{History: History{2}, Origin: Position{History{1}, p.seq}})
 			for id := range ID(n) {
 				if err := l.Define(*numbered(id + 1)); err != nil {
@@ -45,9 +38,11 @@ func TestManySpacesCostLinearWork(t *testing.T) {
 		})
 		return costs
 	}
-	few, many := cost(MaxSpaces/8), cost(MaxSpaces)
+	few := cost(MaxSpaces/8, [3]uint64{})
+	most := [3]uint64{12 * few[0], 12 * few[1], 12 * few[2]}
+	many := cost(MaxSpaces, most)
 	for i, what := range []string{"define", "restore", "load"} {
-		if many[i] > 12*few[i] {
+		if many[i] > most[i] {
 			t.Errorf("to %s: %d bytes for %d spaces, %d for an eighth of them", what, many[i], MaxSpaces, few[i])
 		}
 	}

@@ -1,6 +1,10 @@
 package space
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
+)
 
 // A client that always has calls under way keeps its answers in the same memory, and has little of it
 // left when the calls have become few.
@@ -17,7 +21,7 @@ func TestAWindowSlidesInItsRoom(t *testing.T) {
 			a.deadline, next = c.Deadline, next+1
 		}
 	}
-	if n := testing.AllocsPerRun(3, func() { slide(1000) }); n != 0 {
+	if n := memorytest.Allocations(0, 3, func() { slide(1000) }); n != 0 {
 		t.Errorf("%v allocations for 5000 answers", n)
 	}
 	if slide(3); len(table.of(1).room) > 32 {

@@ -2,10 +2,11 @@ package lua
 
 import (
 	"errors"
-	"runtime"
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // The language and the libraries are compared with Redis in gateway/resp.
@@ -54,11 +55,10 @@ func TestLimitsEndAScript(t *testing.T) {
 		`cjson.decode('[' .. ('{},'):rep(5e4))`:                                             ErrMemory,
 		`cmsgpack.unpack('\221\255\255\255\255' .. ('\144'):rep(5e4))`:                      ErrMemory,
 	} {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		err := run("pcall(function() "+source+" end)", "")
-		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, want) || allocated > 24<<20 {
+		const most = 24 << 20
+		var err error
+		allocated := memorytest.Allocated(most, func() { err = run("pcall(function() "+source+" end)", "") })
+		if !errors.Is(err, want) || allocated > most {
 			t.Errorf("%s: %v after allocating %d bytes, want %v", source, err, allocated, want)
 		}
 	}

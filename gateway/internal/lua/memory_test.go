@@ -1,6 +1,10 @@
 package lua
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
+)
 
 // Arguments, results and variables keep their values while later calls use the value stack, and beyond its size.
 func TestValuesOutliveLaterCalls(t *testing.T) {
@@ -30,7 +34,7 @@ func TestCallsDoNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	config := Config{Limits: testLimits, Globals: NewRecord("list", NewList([]Value{String("a"), String("b")}))}
-	if n := testing.AllocsPerRun(20, func() { err = p.Run(config, func(*State, Value) {}) }); n > 5 || err != nil {
+	if n := memorytest.Allocations(5, 20, func() { err = p.Run(config, func(*State, Value) {}) }); n > 5 || err != nil {
 		t.Errorf("%v allocations, want at most 5; error %v", n, err)
 	}
 }

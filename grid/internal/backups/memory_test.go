@@ -3,7 +3,6 @@ package backups_test
 import (
 	"context"
 	"errors"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/repo"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/disk/store"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // heapBucket measures the live heap before each download. It first sleeps in simulated time, so that nothing else runs meanwhile.
@@ -27,24 +27,20 @@ type heapBucket struct {
 	peak int64
 }
 
-func liveHeap() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
 func (b *heapBucket) Get(ctx context.Context, name string) ([]byte, error) {
 	time.Sleep(time.Millisecond)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.peak = max(b.peak, liveHeap())
+	b.peak = max(b.peak, memorytest.LiveHeap())
 	return b.Bucket.Get(ctx, name)
 }
 
 // A restore and a standby hold a bounded part of the log in memory, and end with the last value. That is so between marks, and
 // also if the storage was away, so that all changes belong to one mark.
 func TestRestoreBoundsItsMemory(t *testing.T) {
+	if !memorytest.Alone(t) {
+		return
+	}
 	const writes, valueBytes = 120, 1000 << 10
 	for _, away := range []bool{false, true} {
 		r := newRig(t)
@@ -105,8 +101,8 @@ func (r rig) checkHeap(t *testing.T, last int, fill filler) {
 	s, err := store.Open(store.Config{Dir: t.TempDir(), MemTableBytes: 1 << 20, CacheBytes: 1 << 20, ReserveBytes: -1})
 	must(t, err)
 	defer s.Close()
-	runtime.GC() // pools are emptied by two collections
-	before := liveHeap()
+	memorytest.EmptyPools()
+	before := memorytest.LiveHeap()
 	if must(t, fill(t.Context(), measured.WithMemory(128<<20), s)); bucket.peak-before > most {
 		t.Errorf("it holds %d MiB", (bucket.peak-before)>>20)
 	}

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // codec is the encoder and decoder of one message type, over a pointer to the message.
@@ -136,7 +137,7 @@ func TestRepliesOverwriteEveryField(t *testing.T) {
 func TestAnnouncedEntriesTakeNoMemory(t *testing.T) {
 	request := appendAppendEntries(nil, &raft.AppendEntriesRequest{})
 	request = append(request[:len(request)-1], 0xff, 0x07) // 1023 entries, and no byte of them
-	allocated := testing.AllocsPerRun(10, func() {
+	allocated := memorytest.Allocations(10, 10, func() {
 		p := wire.NewParser(request)
 		if r := parseAppendEntries(p); p.End() == nil || r.Entries != nil {
 			t.Error("entries out of nothing")

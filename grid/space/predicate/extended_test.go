@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func fieldsFromJSON(t *testing.T, text string) []byte {
@@ -52,7 +53,7 @@ func TestPatternsAndElements(t *testing.T) {
 			continue
 		}
 		encoded := p.Append(nil)
-		if p.Match(fields) != c.want || Extended(encoded) != c.extended || testing.AllocsPerRun(1, func() { p.Match(fields) }) > 0 {
+		if p.Match(fields) != c.want || Extended(encoded) != c.extended || memorytest.Allocations(0, 1, func() { p.Match(fields) }) > 0 {
 			t.Errorf("%s: matches %t, extended %t, or it allocates", c.text, p.Match(fields), Extended(encoded))
 		}
 		if again, err := Parse(p.String()); err != nil || !bytes.Equal(again.Append(nil), encoded) {

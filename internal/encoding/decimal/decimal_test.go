@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func parse(t testing.TB, text string) decimal.Number {
@@ -154,7 +155,7 @@ func TestKeyOrder(t *testing.T) {
 // Numbers of up to 18 digits are read, added, compared and indexed without allocating.
 func TestSmallNumbersDoNotAllocate(t *testing.T) {
 	v := msgp.AppendString(nil, "-1234567890123456.78")
-	if allocs := testing.AllocsPerRun(10, func() {
+	if allocs := memorytest.Allocations(0, 10, func() {
 		var key, value decimal.KeyBuffer
 		n, _ := decimal.FromValue(v)
 		sum, _ := decimal.Type{Precision: 18, Scale: 2}.Add(n, decimal.FromInt(1))

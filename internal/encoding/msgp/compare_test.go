@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Values of different kinds, and numbers of different types, have one order.
@@ -130,7 +132,7 @@ func TestCompareBombs(t *testing.T) {
 	for name, bomb := range bombs() {
 		other := bytes.Clone(bomb)
 		order := 1
-		if got := allocated(func() { order = Compare(bomb, other) }); order != 0 || got > 4<<10 {
+		if got := memorytest.Allocated(4<<10, func() { order = Compare(bomb, other) }); order != 0 || got > 4<<10 {
 			t.Errorf("%s: order %d after allocating %d bytes", name, order, got)
 		}
 	}

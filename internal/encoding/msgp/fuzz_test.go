@@ -3,6 +3,8 @@ package msgp
 import (
 	"bytes"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func seed(f *testing.F) {
@@ -20,7 +22,8 @@ func seed(f *testing.F) {
 // what errors and the test's own machinery take.
 func withinMeans(t *testing.T, what string, input []byte, factor uint64, f func()) {
 	t.Helper()
-	if got, limit := allocated(f), factor*uint64(len(input))+64<<10; got > limit {
+	limit := factor*uint64(len(input)) + 64<<10
+	if got := memorytest.Allocated(limit, f); got > limit {
 		t.Fatalf("%s allocates %d bytes for %d", what, got, len(input))
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Each value has one JSON text, and that text leads back to the value.
@@ -164,7 +166,7 @@ func TestFromJSONStopsAtMaxValue(t *testing.T) {
 	} {
 		src := []byte(tt.text)
 		var err error
-		if got := allocated(func() { _, err = FromJSON(nil, src) }); !errors.Is(err, ErrTooLarge) || got > tt.limit*MaxValue {
+		if got := memorytest.Allocated(tt.limit*MaxValue, func() { _, err = FromJSON(nil, src) }); !errors.Is(err, ErrTooLarge) || got > tt.limit*MaxValue {
 			t.Errorf("%s: %v after allocating %d bytes", tt.name, err, got)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Check accepts exactly one well-formed value and says what is wrong with
@@ -120,7 +122,7 @@ func TestBombsAreRefusedCheaply(t *testing.T) {
 				limit += 8 * uint64(min(len(bomb), MaxValue))
 			}
 			var err error
-			if got := allocated(func() { err = d.run() }); err == nil || got > limit {
+			if got := memorytest.Allocated(limit, func() { err = d.run() }); err == nil || got > limit {
 				t.Errorf("%s(%s) = %v, allocating %d bytes; want an error within %d", d.name, name, err, got, limit)
 			}
 		}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 type (
@@ -216,7 +218,8 @@ func TestDecodeWithinMeans(t *testing.T) {
 	} {
 		input := append(AppendArrayHeader(nil, n), bytes.Repeat(element, n)...)
 		var err error
-		if got := allocated(func() { _, err = Decode(input) }); err != nil || got > uint64(160*len(input)) {
+		limit := uint64(160 * len(input))
+		if got := memorytest.Allocated(limit, func() { _, err = Decode(input) }); err != nil || got > limit {
 			t.Errorf("%s: %d bytes for %d, %v", name, got, len(input), err)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/hdt3213/rdb/core"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 	"github.com/spacegrid/spacegrid/internal/proof/redistest"
 )
 
@@ -290,17 +290,17 @@ var falseLengths = []string{
 // A length that the data does not bear out is an error, and nothing of its size is allocated.
 func TestFalseLengths(t *testing.T) {
 	for _, body := range falseLengths {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, ofPayload := decodePayload(sealed(body))
-		_, ofFile := rewrite(strings.NewReader("REDIS0011"+body[:1]+"\x01k"+body[1:]), io.Discard)
-		runtime.ReadMemStats(&after)
+		var ofPayload, ofFile error
+		n := memorytest.Allocated(4*windowBytes, func() {
+			_, ofPayload = decodePayload(sealed(body))
+			_, ofFile = rewrite(strings.NewReader("REDIS0011"+body[:1]+"\x01k"+body[1:]), io.Discard)
+		})
 		for _, err := range []error{ofPayload, ofFile} {
 			if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrTruncated) {
 				t.Errorf("%q: %v", body, err)
 			}
 		}
-		if n := after.TotalAlloc - before.TotalAlloc; n > 4*windowBytes {
+		if n > 4*windowBytes {
 			t.Errorf("%q: %d bytes are allocated", body, n)
 		}
 	}

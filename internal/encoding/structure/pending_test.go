@@ -3,6 +3,8 @@ package structure
 import (
 	"strconv"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // groupWithPending returns a stream whose group has n pending entries of the consumer "many", and then one of "last".
@@ -29,7 +31,7 @@ func TestHistoryOfOneConsumer(t *testing.T) {
 	for consumer, want := range map[string]struct{ found, scanned int }{"many": {10, 10}, "last": {1, n + 1}, "man": {0, n + 1}} {
 		var r Result
 		read := &ReadGroup{Group: []byte("g"), Consumer: []byte(consumer), Limit: 10, History: true}
-		allocations := testing.AllocsPerRun(1, func() { r, _ = e.Do(read) })
+		allocations := memorytest.Allocations(n/10, 1, func() { r, _ = e.Do(read) })
 		if len(r.Elements) != want.found || r.Work.scanned != want.scanned*parseCost || allocations > n/10 {
 			t.Errorf("%s: %d entries, %+v, %v allocations", consumer, len(r.Elements), r.Work, allocations)
 		}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/nettest"
 
 	"github.com/spacegrid/spacegrid/internal/network/tcp"
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 func pipe() (dialed, accepted net.Conn, stop func(), err error) {
@@ -106,7 +107,7 @@ func wantError(t *testing.T, err error, op string, cause error) {
 func TestNothingIsAllocated(t *testing.T) {
 	from, to := open(t)
 	b := make([]byte, 100)
-	if n := testing.AllocsPerRun(100, func() { _, _ = from.Write(b); _, _ = io.ReadFull(to, b) }); n > 0 {
+	if n := memorytest.Allocations(0, 100, func() { _, _ = from.Write(b); _, _ = io.ReadFull(to, b) }); n > 0 {
 		t.Errorf("%v allocations for a message", n)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing/iotest"
 
 	"pgregory.net/rapid"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 // Frames come back as they were, whatever pieces they arrive in.
@@ -50,15 +52,12 @@ func TestFramesRoundTrip(t *testing.T) {
 func TestDeclaredLengthTakesNoMemory(t *testing.T) {
 	header := binary.BigEndian.AppendUint32(nil, DefaultMaxFrame)
 	header = append(header, make([]byte, frameFixed+100)...)
-	result := testing.Benchmark(func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			if _, err := NewFrameReader(bytes.NewReader(header), 0).Next(); err != io.ErrUnexpectedEOF {
-				b.Fatal(err)
-			}
+	got := memorytest.Allocated(2*firstChunk, func() {
+		if _, err := NewFrameReader(bytes.NewReader(header), 0).Next(); err != io.ErrUnexpectedEOF {
+			t.Fatal(err)
 		}
 	})
-	if got := result.AllocedBytesPerOp(); got > 2*firstChunk {
+	if got > 2*firstChunk {
 		t.Errorf("%d bytes allocated for 100 received", got)
 	}
 }

@@ -5,9 +5,10 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
 const (
@@ -58,15 +59,15 @@ func numbered(text string, n int) string {
 func wantCheap(t *testing.T, sheet, want string) {
 	t.Helper()
 	book := bookOf(t, sheet)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	s, err := Read(bytes.NewReader(book), "")
-	runtime.ReadMemStats(&after)
-	must(t, err)
-	if string(s.CSV) != "\ufeff"+want {
-		t.Errorf("%.80q, want %.80q", s.CSV, want)
-	}
-	if got, limit := after.TotalAlloc-before.TotalAlloc, uint64(1<<20+50*len(sheet)); got > limit {
+	limit := uint64(1<<20 + 50*len(sheet))
+	got := memorytest.Allocated(limit, func() {
+		s, err := Read(bytes.NewReader(book), "")
+		must(t, err)
+		if string(s.CSV) != "\ufeff"+want {
+			t.Fatalf("%.80q, want %.80q", s.CSV, want)
+		}
+	})
+	if got > limit {
 		t.Errorf("%d bytes are allocated for %d of XML, want at most %d", got, len(sheet), limit)
 	}
 }

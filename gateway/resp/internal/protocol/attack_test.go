@@ -4,22 +4,28 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/proof/memorytest"
 )
 
-// spent runs f and returns the time it took and the bytes it allocated.
-func spent(f func()) (time.Duration, uint64) {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	start := time.Now()
+// computed runs f and returns the processor time that the process has used meanwhile. Unlike the elapsed time, it
+// does not grow while other processes have the cores.
+func computed(t *testing.T, f func()) time.Duration {
+	now := func() time.Duration {
+		var use syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &use); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(use.Utime.Nano() + use.Stime.Nano())
+	}
+	start := now()
 	f()
-	took := time.Since(start)
-	runtime.ReadMemStats(&after)
-	return took, after.TotalAlloc - before.TotalAlloc
+	return now() - start
 }
 
 // drainReader reads all commands of a stream, keeping none.
@@ -61,20 +67,24 @@ func TestReaderUnderAttack(t *testing.T) {
 		{"carriage returns", bytes.Repeat([]byte("*\r"), size/2)},
 	} {
 		for _, authenticated := range []bool{false, true} {
-			for cut, src := range map[string]io.Reader{
-				"whole":        bytes.NewReader(attack.stream),
-				"byte by byte": iotest.OneByteReader(bytes.NewReader(attack.stream)),
+			for cut, through := range map[string]func(io.Reader) io.Reader{
+				"whole":        func(r io.Reader) io.Reader { return r },
+				"byte by byte": iotest.OneByteReader,
 			} {
 				t.Run(fmt.Sprintf("%s/%s/authenticated=%t", attack.name, cut, authenticated), func(t *testing.T) {
-					took, allocated := spent(func() {
-						if err := drainReader(src, authenticated); err == nil {
-							t.Error("the stream did not end")
-						}
-					})
 					// Buffers and argument lists double: each byte may be
 					// paid for a few times, and an argument of one byte
 					// costs slots of 40 bytes.
-					if most := uint64(64<<10 + 96*len(attack.stream)); allocated > most {
+					most := uint64(64<<10 + 96*len(attack.stream))
+					var took time.Duration
+					allocated := memorytest.Allocated(most, func() {
+						took = computed(t, func() {
+							if err := drainReader(through(bytes.NewReader(attack.stream)), authenticated); err == nil {
+								t.Error("the stream did not end")
+							}
+						})
+					})
+					if allocated > most {
 						t.Errorf("%d bytes of input allocated %d, more than %d", len(attack.stream), allocated, most)
 					}
 					if took > 5*time.Second {
@@ -99,7 +109,7 @@ func TestReaderIsLinearInPieces(t *testing.T) {
 		cost := func(stream string) time.Duration {
 			best := time.Hour
 			for range 3 {
-				took, _ := spent(func() { _ = drainReader(iotest.OneByteReader(strings.NewReader(stream)), true) })
+				took := computed(t, func() { _ = drainReader(iotest.OneByteReader(strings.NewReader(stream)), true) })
 				best = min(best, took)
 			}
 			return best
