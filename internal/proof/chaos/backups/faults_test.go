@@ -116,10 +116,12 @@ func TestRestoresFromADirectory(t *testing.T) {
 		load := s.startTransfers(t, url)
 		load.awaitProgress(t)
 		load.jump(t, s, url)
-		s.restart(t, s.Busiest(s.Leading(t.Context())))
+		leader, err := s.AwaitBusiest(t.Context())
+		must(t, err)
+		s.restart(t, leader)
 		load.awaitProgress(t)
 		h = load.finish()
-		_, err := s.backup(t, "now", "b")
+		_, err = s.backup(t, "now", "b")
 		must(t, err)
 	}) {
 		return

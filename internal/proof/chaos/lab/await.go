@@ -12,7 +12,7 @@ import (
 const (
 	// readyTime is how long members may take to form a cluster, or one of them to
 	// come back.
-	readyTime = 30 * time.Second
+	readyTime = time.Minute
 	// settleTime is how long replicas, and then stores, may take until they have all
 	// that there is.
 	settleTime = 60 * time.Second
@@ -83,22 +83,35 @@ func (l *Lab) Died() error {
 // AwaitReady waits until every member says that it is ready and every group is
 // led. It fails at once if a member has ended.
 func (l *Lab) AwaitReady(ctx context.Context) error {
+	_, err := l.Leaders(ctx)
+	return err
+}
+
+// Leaders waits as AwaitReady does, and returns who leads which groups by its own word, the control group left out.
+// It has to wait even in a healthy cluster, because members learn of each change of its state one after another.
+func (l *Lab) Leaders(ctx context.Context) (led map[string][]int, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	return Poll(ctx, readyTime, "wait for the members", func(ctx context.Context) error {
+	err = Poll(ctx, readyTime, "wait for the members", func(ctx context.Context) error {
 		if err := l.Died(); err != nil {
 			cancel(err)
 			return err
 		}
-		_, err := l.Leaders(ctx)
+		led, err = l.leadersNow(ctx)
 		return err
 	})
+	return led, err
 }
 
-// Leaders returns who leads which groups by its own word, the control group left
-// out. The error says what is missing for all groups to be led and all members to
+// Ready returns nil if every member is ready and every group is led at this moment. It is a condition for Poll.
+func (l *Lab) Ready(ctx context.Context) error {
+	_, err := l.leadersNow(ctx)
+	return err
+}
+
+// leadersNow asks each member once. The error says what is missing for all groups to be led and all members to
 // be ready.
-func (l *Lab) Leaders(ctx context.Context) (map[string][]int, error) {
+func (l *Lab) leadersNow(ctx context.Context) (map[string][]int, error) {
 	led := map[string][]int{}
 	groups, serving := map[int]bool{}, map[int]bool{}
 	versions := map[uint64]bool{}
@@ -168,7 +181,7 @@ const copies = 3
 // has all its votes, and they are with replicas that are there: then the loss of any
 // one disk loses nothing.
 func (l *Lab) Whole(ctx context.Context) error {
-	if _, err := l.Leaders(ctx); err != nil {
+	if err := l.Ready(ctx); err != nil {
 		return err
 	}
 	present := map[string]bool{}
@@ -206,8 +219,8 @@ func (l *Lab) AwaitWhole(ctx context.Context) error {
 	return Poll(ctx, readyTime, "wait for all replicas", l.Whole)
 }
 
-// Leading returns which groups each member leads, as far as members answer: those
-// that do not are left out.
+// Leading returns which groups each member leads at this moment, as far as members answer: those
+// that do not are left out. During an election the result may be empty.
 func (l *Lab) Leading(ctx context.Context) map[string][]int {
 	members := l.Present()
 	type said struct {
@@ -235,11 +248,25 @@ func (l *Lab) Leading(ctx context.Context) map[string][]int {
 	return led
 }
 
+// AwaitBusiest waits until a member says that it leads, and returns the one that leads the most groups. Unlike Leaders,
+// it does not need every member.
+func (l *Lab) AwaitBusiest(ctx context.Context) (busiest *Member, err error) {
+	err = Poll(ctx, readyTime, "see who leads", func(ctx context.Context) error {
+		led := l.Leading(ctx)
+		if len(led) == 0 {
+			return errors.New("nobody says that it leads")
+		}
+		busiest = l.Busiest(led)
+		return nil
+	})
+	return busiest, err
+}
+
 // AwaitSpread waits until at least so many members lead groups, and returns who
 // leads what.
 func (l *Lab) AwaitSpread(ctx context.Context, leaders int) (led map[string][]int, err error) {
 	err = Poll(ctx, readyTime, "wait until leaders are spread", func(ctx context.Context) error {
-		if led, err = l.Leaders(ctx); err != nil {
+		if led, err = l.leadersNow(ctx); err != nil {
 			return err
 		}
 		if len(led) < leaders {

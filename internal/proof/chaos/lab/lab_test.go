@@ -226,10 +226,11 @@ func clocksAreWrong(t *testing.T, l *lab.Lab) {
 			t.Fatal(err)
 		}
 		var s lab.Status
+		asked := time.Now()
 		if err := l.Member(1).Ask(t.Context(), "status", &s); err != nil {
 			t.Fatal(err)
 		}
-		if off := time.Since(s.Wall) + offset; off.Abs() > time.Second {
+		if told := s.Wall.Add(-offset); asked.Sub(told) > time.Second || time.Until(told) > time.Second {
 			t.Errorf("with an offset of %s it is %s there", offset, s.Wall)
 		}
 	}

@@ -200,10 +200,13 @@ func (r *Resizer) awaitSize(ctx context.Context, members, groups int) error {
 	return err
 }
 
+// attemptTime limits one attempt of retryStep.
+const attemptTime = 30 * time.Second
+
 // retryStep is Poll for a step of a resize. Each attempt has a timeout of its own.
 func retryStep(ctx context.Context, what string, attempt func(context.Context) error) error {
 	return Poll(ctx, resizeTime, what, func(ctx context.Context) error {
-		attempting, cancel := context.WithTimeout(ctx, readyTime)
+		attempting, cancel := context.WithTimeout(ctx, attemptTime)
 		defer cancel()
 		err := attempt(attempting)
 		if err != nil {

@@ -86,15 +86,12 @@ func (t *trial) sinkDown(ctx context.Context, meanwhile func() error) error {
 }
 
 // owner returns the member that leads the most.
-func (t *trial) owner(ctx context.Context) (m *lab.Member, err error) {
-	err = lab.Poll(ctx, noticeTime, "see who leads", func(ctx context.Context) error {
-		led, err := t.lab.Leaders(ctx)
-		if err == nil {
-			m = t.lab.Busiest(led)
-		}
-		return err
-	})
-	return m, err
+func (t *trial) owner(ctx context.Context) (*lab.Member, error) {
+	led, err := t.lab.Leaders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return t.lab.Busiest(led), nil
 }
 
 // downKilled has the sink down and the owner dead for as long.

@@ -183,7 +183,8 @@ func (s *stage) neverOlderThanAge(t *testing.T) {
 
 	rounds := 0
 	for end := time.Now().Add(size(0, time.Minute)); !t.Failed() && (rounds == 0 || time.Now().Before(end)); rounds++ {
-		leader := s.lab.Busiest(s.lab.Leading(t.Context()))
+		leader, err := s.lab.AwaitBusiest(t.Context())
+		must(t, err)
 		leader.Kill()
 		await(t, "others lead", s.lab.Led)
 		must(t, leader.Start())

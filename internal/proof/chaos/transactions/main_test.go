@@ -138,10 +138,14 @@ func (s *stage) killLeaders(l *load) *atomic.Int64 {
 	l.Go(func() {
 		for backoff.Pause(l.Running(), killPause) {
 			ctx := l.t.Context()
-			leader := s.Busiest(s.Leading(ctx))
+			leader, err := s.AwaitBusiest(ctx)
+			if err != nil {
+				l.t.Error(err)
+				return
+			}
 			leader.Kill()
 			kills.Add(1)
-			err := lab.Poll(ctx, patience, "every group has a new leader", s.Led)
+			err = lab.Poll(ctx, patience, "every group has a new leader", s.Led)
 			if err := errors.Join(err, leader.Start(), s.AwaitWhole(ctx)); err != nil {
 				l.t.Error(err)
 				return

@@ -174,7 +174,11 @@ func (t *archiveTrial) run(ctx context.Context) error {
 		return err
 	}
 	before := t.report.Wrong + t.report.Missing
-	t.cluster.Kill(t.cluster.Busiest(t.cluster.Leading(ctx)))
+	leader, err := t.cluster.AwaitBusiest(ctx)
+	if err != nil {
+		return err
+	}
+	t.cluster.Kill(leader)
 	t.sayf("the member that leads most is killed")
 	if err := t.look(ctx, 100_000); err != nil {
 		return err

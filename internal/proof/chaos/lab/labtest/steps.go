@@ -48,8 +48,7 @@ func StartReady(t testing.TB, l *lab.Lab) {
 	Must(t, l.StartAll())
 	Await(t, startTime, "the members are ready", func(ctx context.Context) error {
 		Must(t, l.Died())
-		_, err := l.Leaders(ctx)
-		return err
+		return l.Ready(ctx)
 	})
 }
 
