@@ -125,7 +125,7 @@ func TestOthersCores(t *testing.T) {
 	const seconds = 0.3 // of a processor; on a busy machine they take a while
 	before := readCores(nil)
 	after, own := before, 0.0
-	for end := time.Now().Add(10 * time.Second); own < seconds && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); own < seconds && time.Now().Before(end); {
 		_ = newPool(Workload{ValueSize: 1}, 1)
 		after = readCores(nil)
 		own = float64(after.own-before.own) / ticksPerSecond
@@ -145,7 +145,7 @@ func TestOthersCores(t *testing.T) {
 	pids := []int{p.pid()}
 	with, without := readCores(pids), readCores(nil)
 	used := func() float64 { return float64(readCores(pids).own-with.own) / ticksPerSecond }
-	for end := time.Now().Add(10 * time.Second); used() < 0.2 && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); used() < 0.2 && time.Now().Before(end); {
 		time.Sleep(20 * time.Millisecond)
 	}
 	ours, foreign := readCores(pids).others(with), readCores(nil).others(without)

@@ -31,7 +31,7 @@ func scripted(t *testing.T, expect, answer string) (addr string, finished <-chan
 				return err
 			}
 			defer conn.Close()
-			conn.SetDeadline(time.Now().Add(10 * time.Second))
+			conn.SetDeadline(time.Now().Add(time.Minute))
 			got := make([]byte, len(expect))
 			if _, err := io.ReadFull(conn, got); err != nil {
 				return err

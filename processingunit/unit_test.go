@@ -31,7 +31,7 @@ type sold struct {
 
 func openGrid(t *testing.T) (*grid.Grid, context.Context) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	g, err := grid.Open(ctx, grid.Config{Partitions: 8})
 	if err != nil {

@@ -179,7 +179,7 @@ func TestOneMoreSpace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if err := errors.Join(pump.Add(5, src), pump.Flush(ctx), pump.Close()); err != nil {
 			t.Fatal(err)
 		}

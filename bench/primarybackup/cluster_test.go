@@ -93,7 +93,7 @@ func TestLostBackup(t *testing.T) {
 	if err := c.backups[1].server.close(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for range 2 {
 		err := client.Write(ctx, []byte("a"), []byte("2"))

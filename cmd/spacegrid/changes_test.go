@@ -197,18 +197,32 @@ func TestChangesOverAKillAndAColdStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-killed
-	time.AfterFunc(3*time.Second, stop)
+
+	// The writers go on for three seconds, and for longer if nothing has been read since the kill.
 	second := 0
-	for more := 1; more > 0 || writing.Err() == nil; {
-		if more, err = r.read(l.Door("http", 1), query+"&limit=1000&wait=1s"); err != nil {
+	for since := time.Now(); time.Since(since) < 3*time.Second || second == 0 && time.Since(since) < time.Minute; {
+		lines, err := r.read(l.Door("http", 1), query+"&limit=1000&wait=1s")
+		if err != nil {
 			t.Fatal(err)
 		}
-		more-- // the end
-		second += more
+		second += lines - 1 // without the end
 	}
+	stop()
 	writers.Wait()
-	if _, err = r.read(l.Door("http", 2), query+"&wait=1s"); err != nil {
-		t.Fatal(err)
+
+	// The third member may lag, so it is read until it has sent every acknowledged write, and then nothing more.
+	missing := func() bool {
+		for w := range told.all {
+			if r.seen[w] == 0 {
+				return true
+			}
+		}
+		return false
+	}
+	for since, lines := time.Now(), 0; (lines != 1 || missing()) && time.Since(since) < time.Minute; {
+		if lines, err = r.read(l.Door("http", 2), query+"&wait=1s"); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if first == 0 || second == 0 || len(told.all) == 0 {
 		t.Fatalf("%d lines before the kill, %d after it, %d writes: this proves nothing", first, second, len(told.all))

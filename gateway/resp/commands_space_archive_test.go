@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -49,24 +50,26 @@ func TestSpaceReadFindsArchivedEntries(t *testing.T) {
 
 // A script or a MULTI that writes to a full space gets OOM as a plain write does, and its neighbours in a pipeline commit.
 func TestTransactionsInAFullSpace(t *testing.T) {
-	g, err := grid.Open(t.Context(), grid.Config{
-		Name: "m1", Dir: t.TempDir(), InMemory: true, Partitions: 4, Tune: func(n *cluster.NodeConfig) { n.HoldBackWait = time.Millisecond },
+	synctest.Test(t, func(t *testing.T) {
+		g, err := grid.Open(t.Context(), grid.Config{
+			Name: "m1", Dir: t.TempDir(), InMemory: true, Partitions: 4, Tune: func(n *cluster.NodeConfig) { n.HoldBackWait = time.Millisecond },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = g.Close() })
+		p := portOf(t, g)()
+		p.expect(fmt.Sprint("SPACE.CREATE db1 SHAPE any MEMORYLIMIT ", space.LeastMemoryLimit(4), ";SELECT 1"), `.*;\+OK`)
+		const fill = `EVAL "return redis.call('set', KEYS[1], string.rep('v', 250000), 'ex', 999)" 1 {a}`
+		p.expect(fill+"1", `\+OK`) // an entry with a lease stays in memory
+		const oom = `-OOM space "db1" has used its memory limit up.*`
+		began := time.Now()
+		p.expect(fill+"2", oom)
+		p.expect("MULTI;SET b 1;SET {a}3 1;EXEC", `.*;`+oom)
+		const elsewhere = `EVAL "redis.call('select', 0) return redis.call('incr', 'b')" 0`
+		p.expect(elsewhere+";"+fill+"4;"+elsewhere, "1;"+oom+";2")
+		if took := time.Since(began); took >= cluster.DefaultTimeout {
+			t.Errorf("they have been retried until their deadline, for %v", took)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = g.Close() })
-	p := portOf(t, g)()
-	p.expect(fmt.Sprint("SPACE.CREATE db1 SHAPE any MEMORYLIMIT ", space.LeastMemoryLimit(4), ";SELECT 1"), `.*;\+OK`)
-	const fill = `EVAL "return redis.call('set', KEYS[1], string.rep('v', 250000), 'ex', 999)" 1 {a}`
-	p.expect(fill+"1", `\+OK`) // an entry with a lease stays in memory
-	const oom = `-OOM space "db1" has used its memory limit up.*`
-	began := time.Now()
-	p.expect(fill+"2", oom)
-	p.expect("MULTI;SET b 1;SET {a}3 1;EXEC", `.*;`+oom)
-	const elsewhere = `EVAL "redis.call('select', 0) return redis.call('incr', 'b')" 0`
-	p.expect(elsewhere+";"+fill+"4;"+elsewhere, "1;"+oom+";2")
-	if took := time.Since(began); took >= cluster.DefaultTimeout {
-		t.Errorf("they have been retried until their deadline, for %v", took)
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -248,38 +249,39 @@ func TestPipelinesKeepApart(t *testing.T) {
 
 // An entry is gone when its lease has ended, and not before.
 func TestExpiry(t *testing.T) {
-	_, address := startCommands(t, CommandsConfig{})
-	p := dialPeer(t, address)
-	must := func(want string, args ...string) {
-		t.Helper()
-		if got, err := p.call(args...); err != nil || got != want {
-			t.Fatalf("%v: got %s, %v, want %s", args, got, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		p := portOf(t, openGrid(t))()
+		must := func(want string, args ...string) {
+			t.Helper()
+			if got, err := p.call(args...); err != nil || got != want {
+				t.Fatalf("%v: got %s, %v, want %s", args, got, err, want)
+			}
 		}
-	}
-	must("+OK", "SET", "k", "v", "PX", "150")
-	begun := time.Now()
-	for {
-		got, err := p.call("GET", "k")
-		if err != nil {
-			t.Fatal(err)
+		must("+OK", "SET", "k", "v", "PX", "150")
+		begun := time.Now()
+		for {
+			got, err := p.call("GET", "k")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got == "nil" {
+				break
+			}
+			if time.Since(begun) > 5*time.Second {
+				t.Fatal("the key does not expire")
+			}
+			time.Sleep(5 * time.Millisecond)
 		}
-		if got == "nil" {
-			break
+		if took := time.Since(begun); took < 140*time.Millisecond {
+			t.Errorf("expired after %v", took)
 		}
-		if time.Since(begun) > 5*time.Second {
-			t.Fatal("the key does not expire")
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-	if took := time.Since(begun); took < 140*time.Millisecond {
-		t.Errorf("expired after %v", took)
-	}
-	must("-2", "TTL", "k")
-	at := time.Now().Add(time.Hour).Unix()
-	must("+OK", "SET", "k", "v", "EXAT", fmt.Sprint(at))
-	must(fmt.Sprint(at), "EXPIRETIME", "k")
-	must("1", "PERSIST", "k")
-	must("-1", "TTL", "k")
+		must("-2", "TTL", "k")
+		at := time.Now().Add(time.Hour).Unix()
+		must("+OK", "SET", "k", "v", "EXAT", fmt.Sprint(at))
+		must(fmt.Sprint(at), "EXPIRETIME", "k")
+		must("1", "PERSIST", "k")
+		must("-1", "TTL", "k")
+	})
 }
 
 // A server with users rejects commands until the client has authenticated.

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -69,39 +70,42 @@ func TestTakesWait(t *testing.T) {
 
 // A wait ends with its connection: what is written afterwards stays.
 func TestWaitsEndWithTheirConnection(t *testing.T) {
-	h, address := startCommands(t, CommandsConfig{})
-	waiter, writer := dialPeer(t, address), dialPeer(t, address)
-	if got, err := waiter.call("PING"); err != nil || got != "+PONG" {
-		t.Fatal(got, err)
-	}
-	if err := waiter.send("SPACE.CLAIM", "default", "KEY", "k", "WAIT", "600000"); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(20 * time.Millisecond)
-	_ = waiter.Close()
-	server := h.server.Load()
-	for end := time.Now().Add(10 * time.Second); len(server.Clients()) > 1; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the connection is still there")
+	synctest.Test(t, func(t *testing.T) {
+		h := NewCommands(CommandsConfig{Grid: openGrid(t), Logger: quiet()})
+		connect := serveInMemory(t, h)
+		waiter, writer := connect(), connect()
+		if got, err := waiter.call("PING"); err != nil || got != "+PONG" {
+			t.Fatal(got, err)
 		}
-	}
-	if got, err := writer.call("SET", "k", "v"); err != nil || got != "+OK" {
-		t.Fatal(got, err)
-	}
-	if got, err := writer.call("GET", "k"); err != nil || got != `"v"` {
-		t.Fatal(got, err)
-	}
-	// Draining the server also ends a wait.
-	if err := writer.send("SPACE.TAKE", "default", "KEY", "other", "WAIT", "600000"); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(20 * time.Millisecond)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	if err := server.Drain(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := showReply(writer.r); err != nil || !strings.HasPrefix(got, "-UNBLOCKED ") {
-		t.Fatal(got, err)
-	}
+		if err := waiter.send("SPACE.CLAIM", "default", "KEY", "k", "WAIT", "600000"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+		_ = waiter.Close()
+		server := h.server.Load()
+		for end := time.Now().Add(10 * time.Second); len(server.Clients()) > 1; time.Sleep(time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("the connection is still there")
+			}
+		}
+		if got, err := writer.call("SET", "k", "v"); err != nil || got != "+OK" {
+			t.Fatal(got, err)
+		}
+		if got, err := writer.call("GET", "k"); err != nil || got != `"v"` {
+			t.Fatal(got, err)
+		}
+		// Draining the server also ends a wait.
+		if err := writer.send("SPACE.TAKE", "default", "KEY", "other", "WAIT", "600000"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := server.Drain(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := showReply(writer.r); err != nil || !strings.HasPrefix(got, "-UNBLOCKED ") {
+			t.Fatal(got, err)
+		}
+	})
 }

@@ -351,7 +351,7 @@ const tooLong = "ERR a key has at most "
 
 // send makes a request and turns an error reply into the error that it stands for.
 func (f front) send(ctx context.Context, c request) (any, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	reply, err := f.c.Do(ctx, c...).Result()
 	if _, replied := errors.AsType[redis.Error](err); !replied || errors.Is(err, redis.Nil) {

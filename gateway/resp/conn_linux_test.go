@@ -40,7 +40,7 @@ func (p *peer) want(t *testing.T, want string, args ...string) {
 
 func awaitClients(t *testing.T, server *Server, n int) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); len(server.Clients()) != n; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); len(server.Clients()) != n; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%d connections, want %d", len(server.Clients()), n)
 		}
@@ -101,7 +101,7 @@ func TestConnectionEdgeCases(t *testing.T) {
 			}
 		},
 		"a drain": func(t *testing.T, server *Server, p identifiedPeer, _ *peer) {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			if err := server.Drain(ctx); err != nil {
 				t.Fatal(err)

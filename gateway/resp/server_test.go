@@ -21,9 +21,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -220,7 +223,7 @@ func expectEnd(t testing.TB, c io.Reader) {
 // seen.
 func until(t testing.TB, server *Server, done func(Stats) bool) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !done(server.Stats()); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !done(server.Stats()); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%+v", server.Stats())
 		}
@@ -506,30 +509,41 @@ func selfSigned(t *testing.T) tls.Certificate {
 // A listener may use TLS. A client that does not complete the handshake is disconnected, even if
 // authentication is not required.
 func TestServerOverTLS(t *testing.T) {
-	certificate := selfSigned(t)
-	plain, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := New(Config{Handler: &demo{}, Logger: quiet(), AuthTimeout: 500 * time.Millisecond})
-	served := make(chan error, 1)
-	go func() {
-		served <- server.Serve(tls.NewListener(plain, &tls.Config{Certificates: []tls.Certificate{certificate}}))
-	}()
-	silent := dial(t, plain.Addr().String())
+	synctest.Test(t, func(t *testing.T) {
+		certificate := selfSigned(t)
+		network := wire.NewNetwork()
+		plain, err := network.Listen("port:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		connect := func() net.Conn {
+			c, err := network.Dialer("client")(t.Context(), "port:1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { c.Close() })
+			return c
+		}
+		server := New(Config{Handler: &demo{}, Logger: quiet(), AuthTimeout: 500 * time.Millisecond})
+		served := make(chan error, 1)
+		go func() {
+			served <- server.Serve(tls.NewListener(plain, &tls.Config{Certificates: []tls.Certificate{certificate}}))
+		}()
+		silent := connect()
 
-	roots := x509.NewCertPool()
-	leaf, err := x509.ParseCertificate(certificate.Certificate[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots.AddCert(leaf)
-	c := tls.Client(dial(t, plain.Addr().String()), &tls.Config{RootCAs: roots, ServerName: "localhost"})
-	send(t, c, "PING\r\n*1\r\n:1\r\n")
-	expect(t, c, "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n")
-	expectEnd(t, c)
-	expectEnd(t, silent)
-	if err := errors.Join(server.Close(), <-served); err != nil {
-		t.Error(err)
-	}
+		roots := x509.NewCertPool()
+		leaf, err := x509.ParseCertificate(certificate.Certificate[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		roots.AddCert(leaf)
+		c := tls.Client(connect(), &tls.Config{RootCAs: roots, ServerName: "localhost"})
+		send(t, c, "PING\r\n*1\r\n:1\r\n")
+		expect(t, c, "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n")
+		expectEnd(t, c)
+		expectEnd(t, silent)
+		if err := errors.Join(server.Close(), <-served); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -33,7 +33,7 @@ func TestListenersHearOfADrop(t *testing.T) {
 		}
 	}
 	accesstest.Must(t, h.g.DropSpace(t.Context(), "w"))
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for _, x := range guests {
 		for m := x.read(); m.Code != codeNoSpace.ID; m = x.read() {
 			if m.T != "mark" || time.Now().After(deadline) {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/gateway/web"
@@ -66,68 +67,70 @@ func TestClaims(t *testing.T) {
 // TestWaits: a take or read that waits gets what is written meanwhile; one whose
 // client has gone takes nothing; a server that drains ends them.
 func TestWaits(t *testing.T) {
-	d := open(t, web.Config{})
-	d.want(201, "POST", "/v1/spaces", seats)
-	ask := func(ctx context.Context, verb string) <-chan string {
-		body := make(chan string, 1)
-		go func() {
-			defer close(body)
-			r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+d.addr+"/v1/spaces/seats/"+verb, strings.NewReader(`{"where":"row = 1","wait_ms":20000}`))
-			if err != nil {
-				return
-			}
-			resp, err := http.DefaultClient.Do(r)
-			if err != nil {
-				return
-			}
-			defer resp.Body.Close()
-			b := make([]byte, 1<<10)
-			n, _ := resp.Body.Read(b)
-			body <- string(b[:n])
-		}()
-		return body
-	}
-	read := ask(t.Context(), "read")
-	time.Sleep(20 * time.Millisecond) // either order is right, this one is the one meant
-	d.want(204, "PUT", "/v1/spaces/seats/entries/A1", `{"id":"A1","row":1}`)
-	if body := <-read; !strings.Contains(body, `"key":"A1"`) {
-		t.Fatalf("read %q", body)
-	}
-	d.want(200, "DELETE", "/v1/spaces/seats/entries/A1?return=1", "")
-	take := ask(t.Context(), "take")
-	time.Sleep(20 * time.Millisecond)
-	d.want(204, "PUT", "/v1/spaces/seats/entries/A2", `{"id":"A2","row":1}`)
-	if body := <-take; !strings.Contains(body, `"key":"A2"`) {
-		t.Fatalf("took %q", body)
-	}
-	d.refused("NOT_FOUND", "POST", "/v1/spaces/seats/take", `{"where":"row = 1","wait_ms":20}`)
+	synctest.Test(t, func(t *testing.T) {
+		d := openInMemory(t, web.Config{})
+		d.want(201, "POST", "/v1/spaces", seats)
+		ask := func(ctx context.Context, verb string) <-chan string {
+			body := make(chan string, 1)
+			go func() {
+				defer close(body)
+				r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+d.addr+"/v1/spaces/seats/"+verb, strings.NewReader(`{"where":"row = 1","wait_ms":20000}`))
+				if err != nil {
+					return
+				}
+				resp, err := d.client.Do(r)
+				if err != nil {
+					return
+				}
+				defer resp.Body.Close()
+				b := make([]byte, 1<<10)
+				n, _ := resp.Body.Read(b)
+				body <- string(b[:n])
+			}()
+			return body
+		}
+		read := ask(t.Context(), "read")
+		synctest.Wait()
+		d.want(204, "PUT", "/v1/spaces/seats/entries/A1", `{"id":"A1","row":1}`)
+		if body := <-read; !strings.Contains(body, `"key":"A1"`) {
+			t.Fatalf("read %q", body)
+		}
+		d.want(200, "DELETE", "/v1/spaces/seats/entries/A1?return=1", "")
+		take := ask(t.Context(), "take")
+		synctest.Wait()
+		d.want(204, "PUT", "/v1/spaces/seats/entries/A2", `{"id":"A2","row":1}`)
+		if body := <-take; !strings.Contains(body, `"key":"A2"`) {
+			t.Fatalf("took %q", body)
+		}
+		d.refused("NOT_FOUND", "POST", "/v1/spaces/seats/take", `{"where":"row = 1","wait_ms":20}`)
 
-	ctx, cancel := context.WithCancel(t.Context())
-	gone := ask(ctx, "take")
-	time.Sleep(20 * time.Millisecond)
-	cancel()
-	if body := <-gone; body != "" {
-		t.Fatalf("a client that has gone got %q", body)
-	}
-	d.nobodyWaits()
-	d.want(204, "PUT", "/v1/spaces/seats/entries/A3", `{"id":"A3","row":1}`)
-	d.want(200, "DELETE", "/v1/spaces/seats/entries/A3?return=1", "")
+		ctx, cancel := context.WithCancel(t.Context())
+		gone := ask(ctx, "take")
+		synctest.Wait()
+		cancel()
+		if body := <-gone; body != "" {
+			t.Fatalf("a client that has gone got %q", body)
+		}
+		d.nobodyWaits()
+		d.want(204, "PUT", "/v1/spaces/seats/entries/A3", `{"id":"A3","row":1}`)
+		d.want(200, "DELETE", "/v1/spaces/seats/entries/A3?return=1", "")
 
-	last := ask(t.Context(), "claim")
-	time.Sleep(20 * time.Millisecond)
-	if err := d.server.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if body := <-last; !strings.Contains(body, `"DRAINING"`) {
-		t.Fatalf("a server that left answered %q", body)
-	}
+		last := ask(t.Context(), "claim")
+		synctest.Wait()
+		if err := d.server.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if body := <-last; !strings.Contains(body, `"DRAINING"`) {
+			t.Fatalf("a server that left answered %q", body)
+		}
+	})
 }
 
 // nobodyWaits returns when no command waits in any partition: the server has
 // noticed whose clients have gone.
 func (d *testServer) nobodyWaits() {
 	d.t.Helper()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		var partitions []struct {
 			Waiting int `json:"waiting"`
 		}

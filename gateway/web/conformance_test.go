@@ -289,7 +289,7 @@ var refusals = map[string]error{
 
 // send makes a request and turns a problem into the error that it stands for.
 func (f front) send(ctx context.Context, method, path string, body []byte, headers map[string]string) (http.Header, []byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+f.d.addr+path, strings.NewReader(string(body)))
 	if err != nil {

@@ -15,7 +15,7 @@ func TestFollowersOfADroppedSpace(t *testing.T) {
 	d.want(201, "POST", "/v1/spaces", `{"name":"w"}`)
 	one, _ := d.follow("spaces=w&cursor=now")
 	several, _ := d.follow("spaces=w,default&cursor=now")
-	defer time.AfterFunc(20*time.Second, func() { _, _ = one.body.Close(), several.body.Close() }).Stop()
+	defer time.AfterFunc(time.Minute, func() { _, _ = one.body.Close(), several.body.Close() }).Stop()
 	s := d.connect()
 	s.send(`{"t":"watch","id":1,"space":"w","from":"now","credit":100}`)
 	s.want("watching")

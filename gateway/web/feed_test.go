@@ -197,7 +197,6 @@ func TestChangesToASlowReader(t *testing.T) {
 	for i := range streams {
 		streams[i], first = d.follow("cursor=now")
 	}
-	began := time.Now()
 	most := 0
 	for i := range writes {
 		d.put(fmt.Sprint("k", i%10), value)
@@ -208,8 +207,8 @@ func TestChangesToASlowReader(t *testing.T) {
 	if most == 0 || most > readers*2*(queue+2*valueSize) {
 		t.Errorf("%d bytes waited for %d readers", most, readers)
 	}
-	for d.metric(`spacegrid_changes_ended_total{reason="slow"}`) < readers {
-		if time.Since(began) > 10*patience {
+	for began := time.Now(); d.metric(`spacegrid_changes_ended_total{reason="slow"}`) < readers; {
+		if time.Since(began) > time.Minute {
 			t.Fatal("the readers were not cut off")
 		}
 		time.Sleep(patience / 10)

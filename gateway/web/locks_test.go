@@ -28,7 +28,7 @@ func TestLocksAndRateLimits(t *testing.T) {
 	d.refused("INVALID", "POST", "/v1/locks/a%2Fb", `{"lease":"forever"}`)
 	holders("?known=ann&wait_ms=5", "[ann]")
 	d.want(204, "POST", "/v1/locks/a%2Fb/renew", `{"id":"`+ann.ID+`","lease":"100ms"}`)
-	d.want(200, "POST", "/v1/locks/a%2Fb", `{"value":"bob","wait_ms":30000,"lease":"1m"}`).decode(t, &bob)
+	d.want(200, "POST", "/v1/locks/a%2Fb", `{"value":"bob","wait_ms":60000,"lease":"1m"}`).decode(t, &bob)
 	if bob.Token <= ann.Token {
 		t.Errorf("token %d after %d", bob.Token, ann.Token)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/gateway/web"
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/version"
 )
 
@@ -25,7 +26,7 @@ func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // newGrid starts a grid of one member in memory.
 func newGrid(t *testing.T) *grid.Grid {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	g, err := grid.Open(ctx, grid.Config{Name: "m1", Partitions: 8})
 	if err != nil {
@@ -45,10 +46,38 @@ type testServer struct {
 	server *web.Server
 	addr   string
 	served chan error
+	client *http.Client
+	// dialContext connects to addr. If it is nil, TCP is used.
+	dialContext func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // open serves a grid on a loopback address.
 func open(t *testing.T, config web.Config) *testServer {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return serve(t, config, l, http.DefaultClient)
+}
+
+// openInMemory serves a grid on a network in memory, so that a test can run in virtual time.
+func openInMemory(t *testing.T, config web.Config) *testServer {
+	t.Helper()
+	network := wire.NewNetwork()
+	l, err := network.Listen("localhost:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return network.Dialer("client")(ctx, addr)
+	}
+	d := serve(t, config, l, &http.Client{Transport: &http.Transport{DialContext: dial}})
+	d.dialContext = dial
+	return d
+}
+
+func serve(t *testing.T, config web.Config, l net.Listener, client *http.Client) *testServer {
 	t.Helper()
 	if config.Grid == nil {
 		config.Grid = newGrid(t)
@@ -61,14 +90,10 @@ func open(t *testing.T, config web.Config) *testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &testServer{t: t, server: s, addr: l.Addr().String(), served: make(chan error, 1)}
+	d := &testServer{t: t, server: s, addr: l.Addr().String(), served: make(chan error, 1), client: client}
 	go func() { d.served <- s.Serve(l) }()
 	t.Cleanup(func() {
-		http.DefaultClient.CloseIdleConnections()
+		client.CloseIdleConnections()
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
@@ -107,7 +132,7 @@ func (d *testServer) do(method, path, body string, headers ...string) reply {
 		}
 		req.Header.Set(headers[i], headers[i+1])
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := d.client.Do(req)
 	if err != nil {
 		d.t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -52,7 +53,7 @@ type event struct {
 // dial connects without a hello.
 func (d *testServer) dial() *socket {
 	d.t.Helper()
-	dialer := websocket.Dialer{Subprotocols: []string{"grid.v1"}}
+	dialer := websocket.Dialer{Subprotocols: []string{"grid.v1"}, NetDialContext: d.dialContext}
 	ws, resp, err := dialer.DialContext(d.t.Context(), "ws://"+d.addr+"/v1/ws", nil)
 	if err != nil {
 		d.t.Fatal(err)
@@ -86,7 +87,7 @@ func (s *socket) send(text string) {
 // read returns the next message, or the close code.
 func (s *socket) read() (message, int) {
 	s.t.Helper()
-	if err := s.ws.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := s.ws.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		s.t.Fatal(err)
 	}
 	_, b, err := s.ws.ReadMessage()
@@ -262,66 +263,68 @@ func TestMatchedAndUnmatched(t *testing.T) {
 // TestBreaches: what breaks the protocol ends the connection with the code for
 // it, and a refused watch does not.
 func TestBreaches(t *testing.T) {
-	d := open(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{
-		Hello: 50 * time.Millisecond, FrameBytes: 1000, FramesPerSecond: 20, Subscriptions: 2,
-	}}})
-	watch := `{"t":"watch","id":1,"space":"default","credit":1}`
-	for _, x := range []struct {
-		name string
-		say  []string
-		code int
-	}{
-		{"no hello", nil, 4408},
-		{"not hello", []string{watch}, 4400},
-		{"second hello", []string{`{"t":"hello"}`, `{"t":"hello"}`}, 4400},
-		{"no JSON", []string{`{"t":"hello"}`, `hello`}, 4400},
-		{"unknown member", []string{`{"t":"hello"}`, `{"t":"watch","id":1,"space":"default","form":"now"}`}, 4400},
-		{"unknown type", []string{`{"t":"hello"}`, `{"t":"shout"}`}, 4400},
-		{"no id", []string{`{"t":"hello"}`, `{"t":"watch","space":"default"}`}, 4400},
-		{"no space", []string{`{"t":"hello"}`, `{"t":"watch","id":1}`}, 4400},
-		{"no credit", []string{`{"t":"hello"}`, watch, `{"t":"credit","id":1}`}, 4400},
-		{"duplicate", []string{`{"t":"hello"}`, watch, watch}, 4409},
-		{"too big", []string{`{"t":"hello"}`, `{"t":"ping","client":"` + strings.Repeat("x", 100_000) + `"}`}, 4413},
-		{"too fast", append([]string{`{"t":"hello"}`}, slices.Repeat([]string{`{"t":"ping"}`}, 40)...), 4429},
-	} {
-		s := d.dial()
-		for _, text := range x.say {
-			// The server may have closed already, which closed sees.
-			_ = s.ws.WriteMessage(websocket.TextMessage, []byte(text))
+	synctest.Test(t, func(t *testing.T) {
+		d := openInMemory(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{
+			Hello: 50 * time.Millisecond, FrameBytes: 1000, FramesPerSecond: 20, Subscriptions: 2,
+		}}})
+		watch := `{"t":"watch","id":1,"space":"default","credit":1}`
+		for _, x := range []struct {
+			name string
+			say  []string
+			code int
+		}{
+			{"no hello", nil, 4408},
+			{"not hello", []string{watch}, 4400},
+			{"second hello", []string{`{"t":"hello"}`, `{"t":"hello"}`}, 4400},
+			{"no JSON", []string{`{"t":"hello"}`, `hello`}, 4400},
+			{"unknown member", []string{`{"t":"hello"}`, `{"t":"watch","id":1,"space":"default","form":"now"}`}, 4400},
+			{"unknown type", []string{`{"t":"hello"}`, `{"t":"shout"}`}, 4400},
+			{"no id", []string{`{"t":"hello"}`, `{"t":"watch","space":"default"}`}, 4400},
+			{"no space", []string{`{"t":"hello"}`, `{"t":"watch","id":1}`}, 4400},
+			{"no credit", []string{`{"t":"hello"}`, watch, `{"t":"credit","id":1}`}, 4400},
+			{"duplicate", []string{`{"t":"hello"}`, watch, watch}, 4409},
+			{"too big", []string{`{"t":"hello"}`, `{"t":"ping","client":"` + strings.Repeat("x", 100_000) + `"}`}, 4413},
+			{"too fast", append([]string{`{"t":"hello"}`}, slices.Repeat([]string{`{"t":"ping"}`}, 40)...), 4429},
+		} {
+			s := d.dial()
+			for _, text := range x.say {
+				// The server may have closed already, which closed sees.
+				_ = s.ws.WriteMessage(websocket.TextMessage, []byte(text))
+			}
+			if code := s.closed(); code != x.code {
+				t.Errorf("%s: closed with %d, want %d", x.name, code, x.code)
+			}
 		}
-		if code := s.closed(); code != x.code {
-			t.Errorf("%s: closed with %d, want %d", x.name, code, x.code)
+		binary := d.connect()
+		if err := binary.ws.WriteMessage(websocket.BinaryMessage, []byte{1}); err != nil {
+			t.Fatal(err)
 		}
-	}
-	binary := d.connect()
-	if err := binary.ws.WriteMessage(websocket.BinaryMessage, []byte{1}); err != nil {
-		t.Fatal(err)
-	}
-	if code := binary.closed(); code != 4400 {
-		t.Errorf("binary: closed with %d", code)
-	}
+		if code := binary.closed(); code != 4400 {
+			t.Errorf("binary: closed with %d", code)
+		}
 
-	s := d.connect()
-	for _, x := range []struct{ say, want string }{
-		{`{"t":"watch","id":1,"space":"none","credit":1}`, "SPACE_NOT_FOUND"},
-		{`{"t":"watch","id":1,"space":"default","template":[1],"credit":1}`, "INVALID"},
-		{`{"t":"unwatch","id":9}`, "NO_SUBSCRIPTION"},
-	} {
-		s.send(x.say)
-		if m := s.want("error"); m.Name != x.want {
-			t.Errorf("%s: %+v", x.say, m)
+		s := d.connect()
+		for _, x := range []struct{ say, want string }{
+			{`{"t":"watch","id":1,"space":"none","credit":1}`, "SPACE_NOT_FOUND"},
+			{`{"t":"watch","id":1,"space":"default","template":[1],"credit":1}`, "INVALID"},
+			{`{"t":"unwatch","id":9}`, "NO_SUBSCRIPTION"},
+		} {
+			s.send(x.say)
+			if m := s.want("error"); m.Name != x.want {
+				t.Errorf("%s: %+v", x.say, m)
+			}
 		}
-	}
-	for id := 1; id <= 3; id++ {
-		s.send(fmt.Sprintf(`{"t":"watch","id":%d,"space":"default","from":"now","credit":1}`, id))
-	}
-	var last message
-	for last.T != "error" {
-		last = s.next()
-	}
-	if last.Name != "TOO_MANY_SUBSCRIPTIONS" || last.ID != 3 {
-		t.Errorf("%+v", last)
-	}
+		for id := 1; id <= 3; id++ {
+			s.send(fmt.Sprintf(`{"t":"watch","id":%d,"space":"default","from":"now","credit":1}`, id))
+		}
+		var last message
+		for last.T != "error" {
+			last = s.next()
+		}
+		if last.Name != "TOO_MANY_SUBSCRIPTIONS" || last.ID != 3 {
+			t.Errorf("%+v", last)
+		}
+	})
 }
 
 // TestCredit: the server sends as many entries and events as it was granted and
@@ -359,51 +362,53 @@ func TestCredit(t *testing.T) {
 // has been full for long enough; what it holds stays bounded, writers do not
 // wait for it, and once it is back it has everything.
 func TestSlowSubscriber(t *testing.T) {
-	const events, bytes = 50, 8 << 10
-	d := open(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{
-		QueueEvents: events, QueueBytes: bytes, Slow: 100 * time.Millisecond,
-	}}})
-	s := d.connect()
-	s.send(`{"t":"watch","id":1,"space":"default","credit":0,"batch_ms":0}`)
-	s.want("watching")
-	s.want("snapshot_end")
-	value := `{"text":"` + strings.Repeat("x", 200) + `"}`
-	began := time.Now()
-	for i := range 300 {
-		d.put(fmt.Sprint("k", i), value)
-		if i%50 == 0 {
-			var list struct {
-				Subscriptions []struct {
-					QueuedEvents int `json:"queued_events"`
-					QueuedBytes  int `json:"queued_bytes"`
+	synctest.Test(t, func(t *testing.T) {
+		const events, bytes = 50, 8 << 10
+		d := openInMemory(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{
+			QueueEvents: events, QueueBytes: bytes, Slow: 100 * time.Millisecond,
+		}}})
+		s := d.connect()
+		s.send(`{"t":"watch","id":1,"space":"default","credit":0,"batch_ms":0}`)
+		s.want("watching")
+		s.want("snapshot_end")
+		value := `{"text":"` + strings.Repeat("x", 200) + `"}`
+		began := time.Now()
+		for i := range 300 {
+			d.put(fmt.Sprint("k", i), value)
+			if i%50 == 0 {
+				var list struct {
+					Subscriptions []struct {
+						QueuedEvents int `json:"queued_events"`
+						QueuedBytes  int `json:"queued_bytes"`
+					}
+				}
+				d.want(200, "GET", "/v1/subscriptions", "").decode(t, &list)
+				if q := list.Subscriptions[0]; q.QueuedEvents > events || q.QueuedBytes > bytes {
+					t.Fatalf("the queue is over its limit: %+v", q)
 				}
 			}
-			d.want(200, "GET", "/v1/subscriptions", "").decode(t, &list)
-			if q := list.Subscriptions[0]; q.QueuedEvents > events || q.QueuedBytes > bytes {
-				t.Fatalf("the queue is over its limit: %+v", q)
+		}
+		if took := time.Since(began); took > 0 {
+			t.Fatalf("writing took %v", took)
+		}
+		if m := s.want("reset"); m.Reason != "slow" || m.Partition != nil {
+			t.Fatalf("%+v", m)
+		}
+		s.send(`{"t":"credit","id":1,"n":10000}`)
+		keys := map[string]bool{}
+		for {
+			m := s.next()
+			for _, e := range m.Entries {
+				keys[e.Key] = true
+			}
+			if m.T == "snapshot_end" {
+				break
 			}
 		}
-	}
-	if took := time.Since(began); took > 8*time.Second {
-		t.Fatalf("writing took %v", took)
-	}
-	if m := s.want("reset"); m.Reason != "slow" || m.Partition != nil {
-		t.Fatalf("%+v", m)
-	}
-	s.send(`{"t":"credit","id":1,"n":10000}`)
-	keys := map[string]bool{}
-	for {
-		m := s.next()
-		for _, e := range m.Entries {
-			keys[e.Key] = true
+		if len(keys) != 300 {
+			t.Fatalf("%d entries after the reset", len(keys))
 		}
-		if m.T == "snapshot_end" {
-			break
-		}
-	}
-	if len(keys) != 300 {
-		t.Fatalf("%d entries after the reset", len(keys))
-	}
+	})
 }
 
 // TestBatchesStayWhole: the events of one command come in one message, more
@@ -475,21 +480,23 @@ func TestBye(t *testing.T) {
 
 // TestHeartbeat: the server pings, and a client that answers nothing is dropped.
 func TestHeartbeat(t *testing.T) {
-	d := open(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{Ping: 40 * time.Millisecond}}})
-	s := d.connect()
-	pings := 0
-	s.ws.SetPingHandler(func(string) error { pings++; return nil }) // no pong
-	_ = s.ws.SetReadDeadline(time.Now().Add(5 * time.Second))
-	if _, _, err := s.ws.ReadMessage(); err == nil || pings == 0 {
-		t.Fatalf("after %d pings: %v", pings, err)
-	}
-	// One that answers lives on, though many pings long.
-	alive := open(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{Ping: 500 * time.Millisecond}}}).connect()
-	go func() {
-		time.Sleep(1500 * time.Millisecond)
-		_ = alive.ws.WriteMessage(websocket.TextMessage, []byte(`{"t":"ping"}`))
-	}()
-	alive.want("pong")
+	synctest.Test(t, func(t *testing.T) {
+		d := openInMemory(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{Ping: 40 * time.Millisecond}}})
+		s := d.connect()
+		pings := 0
+		s.ws.SetPingHandler(func(string) error { pings++; return nil }) // no pong
+		_ = s.ws.SetReadDeadline(time.Now().Add(5 * time.Second))
+		if _, _, err := s.ws.ReadMessage(); err == nil || pings == 0 {
+			t.Fatalf("after %d pings: %v", pings, err)
+		}
+		// One that answers lives on, though many pings long.
+		alive := openInMemory(t, web.Config{Limits: web.Limits{Sockets: web.SocketLimits{Ping: 500 * time.Millisecond}}}).connect()
+		go func() {
+			time.Sleep(1500 * time.Millisecond)
+			_ = alive.ws.WriteMessage(websocket.TextMessage, []byte(`{"t":"ping"}`))
+		}()
+		alive.want("pong")
+	})
 }
 
 // TestConnectionLimits: connections beyond the limit are turned away with the
@@ -503,7 +510,7 @@ func TestConnectionLimits(t *testing.T) {
 		t.Fatalf("%v", err)
 	}
 	_ = s.ws.Close()
-	deadline := time.Now().Add(5 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for {
 		ws, _, err := dialer.DialContext(t.Context(), "ws://"+d.addr+"/v1/ws", nil)
 		if err == nil {
@@ -561,7 +568,7 @@ func TestWatchFromNowHasBegunWhenItIsConfirmed(t *testing.T) {
 		d.put(key, `{"n":1}`)
 		began := time.Now()
 		for m, _ := s.read(); len(m.Events) == 0 || m.Events[0].Key != key; m, _ = s.read() {
-			if time.Since(began) > 10*time.Second {
+			if time.Since(began) > time.Minute {
 				t.Fatalf("the write of %s has not come", key)
 			}
 		}

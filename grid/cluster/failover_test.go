@@ -16,6 +16,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
@@ -111,7 +112,7 @@ func startProcesses(t testing.TB, timing replica.Timing) *processes {
 			t.Error(err)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := p.router.Ready(ctx); err != nil {
 		t.Fatal(err)
@@ -152,8 +153,8 @@ func (p *processes) start(m *memberProcess) {
 func (p *processes) await(what string, holds func() bool) {
 	p.t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > 30*time.Second {
-			p.t.Fatalf("not after 30 s: %s", what)
+		if time.Since(began) > time.Minute {
+			p.t.Fatalf("not after a minute: %s", what)
 		}
 	}
 }
@@ -161,7 +162,7 @@ func (p *processes) await(what string, holds func() bool) {
 // leaders returns who leads each group and confirms that to be so.
 func (p *processes) leaders() map[GroupID]MemberID {
 	leaders := map[GroupID]MemberID{}
-	ctx, cancel := context.WithTimeout(p.t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(p.t.Context(), DefaultTimeout)
 	defer cancel()
 	for _, g := range p.router.State().Groups {
 		for _, r := range g.Replicas {
@@ -201,14 +202,19 @@ func (p *processes) steady() map[GroupID]MemberID {
 
 // gaps writes to every group without a pause and knows when.
 type gaps struct {
-	stop  chan struct{}
-	wg    sync.WaitGroup
+	end   func() // stops the writers and waits for them
 	mu    sync.Mutex
 	acked map[GroupID][]time.Time
 }
 
 func (p *processes) write() *gaps {
-	w := &gaps{stop: make(chan struct{}), acked: map[GroupID][]time.Time{}}
+	stop := make(chan struct{})
+	var writers sync.WaitGroup
+	w := &gaps{acked: map[GroupID][]time.Time{}}
+	w.end = sync.OnceFunc(func() {
+		close(stop)
+		writers.Wait()
+	})
 	def, ok := p.router.State().Space(DefaultSpace)
 	if !ok {
 		p.t.Fatal("there is no space default")
@@ -219,10 +225,10 @@ func (p *processes) write() *gaps {
 		keys[p.router.State().Table[at(p.router, key)]] = key
 	}
 	for g, key := range keys {
-		w.wg.Go(func() {
+		writers.Go(func() {
 			for i := 0; ; i++ {
 				select {
-				case <-w.stop:
+				case <-stop:
 					return
 				case <-time.After(2 * time.Millisecond):
 				}
@@ -242,11 +248,23 @@ func (p *processes) write() *gaps {
 	return w
 }
 
+// answeredSince reports whether each of the groups has acknowledged a write that was sent after a moment.
+func (w *gaps) answeredSince(at time.Time, groups []GroupID) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, g := range groups {
+		// A group has one writer, which sends a write after the one before it has been acknowledged.
+		if acked := w.acked[g]; len(acked) < 2 || !acked[len(acked)-2].After(at) {
+			return false
+		}
+	}
+	return true
+}
+
 // longest ends the writing and returns the longest time without an answer in each
 // of some groups.
 func (w *gaps) longest(groups []GroupID) (all []time.Duration) {
-	close(w.stop)
-	w.wg.Wait()
+	w.end()
 	for _, g := range groups {
 		var longest time.Duration
 		for i, at := range w.acked[g] {
@@ -259,9 +277,9 @@ func (w *gaps) longest(groups []GroupID) (all []time.Duration) {
 	return all
 }
 
-// disturb does something to the busiest leader while all groups are written to,
-// undoes it after a while, and returns how long the groups that it led were without
-// an answer.
+// disturb does something to the busiest leader while all groups are written to. It undoes
+// that after a while, but not before others answer for the groups that it led, and returns how long
+// those were without an answer.
 func (p *processes) disturb(fault func(m *memberProcess), while time.Duration, undo func(m *memberProcess)) []time.Duration {
 	p.t.Helper()
 	var victim MemberID
@@ -271,13 +289,25 @@ func (p *processes) disturb(fault func(m *memberProcess), while time.Duration, u
 			victim = m
 		}
 	}
+
 	w := p.write()
-	time.Sleep(500 * time.Millisecond)
+	defer w.end()
+	awaitWrites := func(what string) {
+		since := time.Now()
+		p.await(what, func() bool { return w.answeredSince(since, led[victim]) })
+	}
+	awaitWrites("the leader answers")
+
 	at := time.Now()
-	fault(p.members[victim])
-	time.Sleep(while)
-	undo(p.members[victim])
+	func() {
+		fault(p.members[victim])
+		defer undo(p.members[victim]) // also after a failure, because a paused process would never end
+		awaitWrites("the leader is replaced")
+		time.Sleep(while - time.Since(at))
+	}()
 	time.Sleep(500 * time.Millisecond)
+	awaitWrites("writes go on beside the former leader")
+
 	gaps := w.longest(led[victim])
 	p.t.Logf("%s led %d groups: %v", victim, len(led[victim]), gaps)
 	if *failoverLogs {
@@ -304,9 +334,9 @@ func (p *processes) print(since time.Time) {
 	}
 }
 
-// A leader whose process is killed, and one that is paused, are replaced, and a
-// client that writes all the while is not kept waiting for long. The times are
-// printed; the bounds here only tell a grid that works from one that does not.
+// A leader whose process is killed, and one that is paused, are replaced, and no
+// write of a client fails meanwhile. The real times depend on the machine, so they are
+// only printed. TestClientsWaitBrieflyForANewLeader bounds them in virtual time.
 func TestClientsOutliveALeader(t *testing.T) {
 	p := startProcesses(t, replica.Timing{})
 	signal := func(s syscall.Signal) func(*memberProcess) {
@@ -323,17 +353,55 @@ func TestClientsOutliveALeader(t *testing.T) {
 		}, 500*time.Millisecond, p.start)...)
 		paused = append(paused, p.disturb(signal(syscall.SIGSTOP), 1800*time.Millisecond, signal(syscall.SIGCONT))...)
 	}
-	report(t, "killed", killed, 3*time.Second)
-	report(t, "paused", paused, 4*time.Second)
+	report(t, "killed", killed)
+	report(t, "paused", paused)
 }
 
-func report(t *testing.T, what string, gaps []time.Duration, most time.Duration) {
+func report(t *testing.T, what string, gaps []time.Duration) {
 	t.Helper()
 	slices.Sort(gaps)
 	worst := gaps[len(gaps)-1]
 	t.Logf("%s: no answer for %v at the median, %v at most, of %d groups", what, gaps[len(gaps)/2], worst, len(gaps))
-	if worst > most {
-		t.Errorf("%s: no answer for %v", what, worst)
+}
+
+// A client is not kept waiting for long by a leader that has crashed, nor by one that has fallen silent.
+func TestClientsWaitBrieflyForANewLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault func(g *rig, leader string)
+		most  time.Duration
+	}{
+		"crashed": {func(g *rig, leader string) { g.cutOff(leader) }, 3 * time.Second},
+		"silent": {func(g *rig, leader string) {
+			g.gossip.Isolate(leader)
+			for _, other := range []string{"a", "b", "c", "client"} {
+				g.net.Cut(leader, other)
+			}
+		}, 4 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newRig(t, 3, NodeConfig{Partitions: 4})
+				g.start("a", "b", "c")
+				g.ready()
+				g.eventually("the cluster is whole", g.whole)
+				r := g.client("client")
+				id := defaultSpace(t, r)
+				write(t, r, id, "k", "before")
+
+				var leader string
+				g.eventually("the key has a leader", func() bool {
+					leader, _ = g.roles("k")
+					return leader != ""
+				})
+				defer g.nodes[leader].stop(nil)
+				c.fault(g, leader)
+				began := time.Now()
+				write(t, r, id, "k", "after")
+				if took := time.Since(began); took > c.most {
+					t.Errorf("no answer for %v", took)
+				}
+			})
+		})
 	}
 }
 

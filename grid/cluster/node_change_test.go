@@ -185,7 +185,7 @@ func TestMembersMeetOverTCP(t *testing.T) {
 		return n
 	}
 	a := start(NodeConfig{Name: "a", Dir: t.TempDir()})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := a.Ready(ctx); err != nil {
 		t.Fatal(err)

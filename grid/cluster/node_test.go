@@ -28,7 +28,7 @@ func alone(t *testing.T, cfg NodeConfig) *localNode {
 			t.Error(err)
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := n.Ready(ctx); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -83,36 +84,38 @@ func TestManyCallsAreSentInLots(t *testing.T) {
 // A command or an invocation over its limit is refused at once, by its type, and
 // costs those beside it nothing.
 func TestTooLargeIsSaidBeforeSending(t *testing.T) {
-	r := afar(t, 1)
-	id := defaultSpace(t, r)
-	write := func(key string, n int) *Call {
-		c := &Call{}
-		for range n {
-			c.Ops = append(c.Ops, space.Op{Code: space.OpWrite, Space: id, Key: []byte(key), Value: make([]byte, space.MaxValueBytes)})
+	synctest.Test(t, func(t *testing.T) {
+		r := afar(t, 1)
+		id := defaultSpace(t, r)
+		write := func(key string, n int) *Call {
+			c := &Call{}
+			for range n {
+				c.Ops = append(c.Ops, space.Op{Code: space.OpWrite, Space: id, Key: []byte(key), Value: make([]byte, space.MaxValueBytes)})
+			}
+			return c
 		}
-		return c
-	}
-	calls := []*Call{write("a", 1), write("b", 25), write("c", 1)}
-	start := time.Now()
-	r.Do(t.Context(), calls)
-	if took := time.Since(start); took > DefaultTimeout/2 {
-		t.Errorf("it took %v", took)
-	}
-	if !errors.Is(calls[1].Err, space.ErrTooLarge) {
-		t.Errorf("a command of 25 MB: %v", calls[1].Err)
-	}
-	if err := errors.Join(calls[0].Err, calls[0].Reply.Err(), calls[2].Err, calls[2].Reply.Err()); err != nil {
-		t.Errorf("those beside it: %v", err)
-	}
-	_, err := r.Invoke(t.Context(), "unit", "handler", 0, []byte("k"), make([]byte, space.MaxValueBytes+1))
-	if !errors.Is(err, space.ErrTooLarge) {
-		t.Errorf("an invocation with too large a body: %v", err)
-	}
-	svc, err := r.Member(t.Context(), r.State().Members[0].ID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out := svc.Submit(t.Context(), 1, []Submission{{Command: make([]byte, rpc.MaxRequestBytes)}})[0]; !errors.Is(out.Err, space.ErrTooLarge) {
-		t.Errorf("a request above a frame: %v", out.Err)
-	}
+		calls := []*Call{write("a", 1), write("b", 25), write("c", 1)}
+		start := time.Now()
+		r.Do(t.Context(), calls)
+		if took := time.Since(start); took > DefaultTimeout/2 {
+			t.Errorf("it took %v", took)
+		}
+		if !errors.Is(calls[1].Err, space.ErrTooLarge) {
+			t.Errorf("a command of 25 MB: %v", calls[1].Err)
+		}
+		if err := errors.Join(calls[0].Err, calls[0].Reply.Err(), calls[2].Err, calls[2].Reply.Err()); err != nil {
+			t.Errorf("those beside it: %v", err)
+		}
+		_, err := r.Invoke(t.Context(), "unit", "handler", 0, []byte("k"), make([]byte, space.MaxValueBytes+1))
+		if !errors.Is(err, space.ErrTooLarge) {
+			t.Errorf("an invocation with too large a body: %v", err)
+		}
+		svc, err := r.Member(t.Context(), r.State().Members[0].ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if out := svc.Submit(t.Context(), 1, []Submission{{Command: make([]byte, rpc.MaxRequestBytes)}})[0]; !errors.Is(out.Err, space.ErrTooLarge) {
+			t.Errorf("a request above a frame: %v", out.Err)
+		}
+	})
 }

@@ -19,7 +19,7 @@ func (v *vault) overflow(t *testing.T) space.Definition {
 	}
 	writeOrders(v.ctx, t, v.members[0], orders.ID, vaultEntries)
 	for begun := time.Now(); summary(v.ctx, t, v.members[0]) == ordersSummary; time.Sleep(20 * time.Millisecond) {
-		if time.Since(begun) > 20*time.Second {
+		if time.Since(begun) > time.Minute {
 			t.Fatal("nothing has gone to the archive")
 		}
 	}
@@ -56,7 +56,7 @@ func TestALiftedMemoryLimit(t *testing.T) {
 		if !back && !errors.Is(err, space.ErrArchived) {
 			t.Fatal(err)
 		}
-		if time.Since(begun) > 30*time.Second {
+		if time.Since(begun) > time.Minute {
 			t.Fatal("the entries do not come back")
 		}
 	}

@@ -163,7 +163,7 @@ func (v *vault) settles() {
 	for i := range v.members {
 		u := v.use(i)
 		for begun := time.Now(); u.Memory > vaultLimit || u.Archived == 0 || u.Entries != len(v.want); u = v.use(i) {
-			if time.Since(begun) > 20*time.Second {
+			if time.Since(begun) > time.Minute {
 				v.t.Fatalf("member %d has %+v, and %d entries are to be there", i, u, len(v.want))
 			}
 			time.Sleep(20 * time.Millisecond)

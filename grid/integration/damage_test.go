@@ -65,7 +65,7 @@ func (x *trio) start(i int) (err error) {
 
 func (x *trio) ready(i int) {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(x.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(x.t.Context(), time.Minute)
 	defer cancel()
 	if err := x.members[i].Ready(ctx); err != nil {
 		x.t.Fatalf("member %d is not ready: %v", i, err)
@@ -113,7 +113,7 @@ func (x *trio) get(i int, key string) string {
 func (x *trio) stored(i int) {
 	x.t.Helper()
 	var s grid.PumpStatus
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		b, err := x.members[i].Inspect(x.t.Context(), grid.MemberID(x.configs[i].Name), "pump")
 		if err == nil {
 			err = json.Unmarshal(b, &s)

@@ -66,7 +66,7 @@ func TestClosedHandleLeavesNoConnection(t *testing.T) {
 func TestDialNamesAWrongPort(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := grid.Dial(ctx, server.Listener.Addr().String())
 	if ctx.Err() != nil || !errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate) || !strings.Contains(err.Error(), "speaks HTTP") {

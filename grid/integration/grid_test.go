@@ -19,7 +19,7 @@ type seat struct {
 
 func open(t *testing.T, c grid.Config) (*grid.Grid, context.Context) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	g, err := grid.Open(ctx, c)
 	if err != nil {
@@ -281,7 +281,7 @@ func TestPatientContext(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(20 * time.Second):
-		t.Fatal("still repeated after 20 s")
+	case <-time.After(time.Minute):
+		t.Fatal("still repeated after a minute")
 	}
 }

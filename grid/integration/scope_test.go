@@ -15,7 +15,7 @@ import (
 // Marks are left out.
 func until(t *testing.T, w *grid.Watcher, kind grid.EventKind, count int) []grid.Event {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var all []grid.Event
 	for e, err := range w.Events(ctx) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -50,20 +51,21 @@ func TestATakeDoesNotLoseWhatDoesNotFit(t *testing.T) {
 // TestTakesWait: a take by key or filter blocks until the entry is written, but not beyond its
 // timeout.
 func TestTakesWait(t *testing.T) {
-	g, jobs, ctx := openJobs(t, 0)
-	takes := map[string]func(context.Context, time.Duration) (job, error){
-		"by key": func(ctx context.Context, d time.Duration) (job, error) { return jobs.Take(ctx, "j1", grid.Wait(d)) },
-		"by filter": func(ctx context.Context, d time.Duration) (job, error) {
+	takes := map[string]func(context.Context, *grid.Space[job], time.Duration) (job, error){
+		"by key": func(ctx context.Context, jobs *grid.Space[job], d time.Duration) (job, error) {
+			return jobs.Take(ctx, "j1", grid.Wait(d))
+		},
+		"by filter": func(ctx context.Context, jobs *grid.Space[job], d time.Duration) (job, error) {
 			return jobs.TakeMatch(ctx, newJobs, grid.Wait(d))
 		},
-		"a claim": func(ctx context.Context, d time.Duration) (job, error) {
+		"a claim": func(ctx context.Context, jobs *grid.Space[job], d time.Duration) (job, error) {
 			c, err := jobs.ClaimMatch(ctx, newJobs, grid.ClaimOptions{Wait: d})
 			if err != nil {
 				return job{}, err
 			}
 			return c.Value, c.Ack(ctx)
 		},
-		"a claim by key": func(ctx context.Context, d time.Duration) (job, error) {
+		"a claim by key": func(ctx context.Context, jobs *grid.Space[job], d time.Duration) (job, error) {
 			c, err := jobs.Claim(ctx, "j1", grid.ClaimOptions{Wait: d})
 			if err != nil {
 				return job{}, err
@@ -73,35 +75,38 @@ func TestTakesWait(t *testing.T) {
 	}
 	for name, take := range takes {
 		t.Run(name, func(t *testing.T) {
-			if _, err := take(ctx, 10*time.Millisecond); !errors.Is(err, grid.ErrNotFound) {
-				t.Fatalf("nothing was there: %v", err)
-			}
-			if _, err := take(ctx, -time.Second); !errors.Is(err, grid.ErrInvalid) {
-				t.Fatalf("a negative wait: %v", err)
-			}
-			short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-			defer cancel()
-			if _, err := take(short, grid.Forever); !errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("the context ended: %v", err)
-			}
-			got := make(chan error, 1)
-			go func() {
-				j, err := take(ctx, grid.Forever)
-				if err == nil && j.ID != "j1" {
-					err = fmt.Errorf("took %v", j)
+			synctest.Test(t, func(t *testing.T) {
+				g, jobs, ctx := openJobs(t, 0)
+				if _, err := take(ctx, jobs, 10*time.Millisecond); !errors.Is(err, grid.ErrNotFound) {
+					t.Fatalf("nothing was there: %v", err)
 				}
-				got <- err
-			}()
-			time.Sleep(20 * time.Millisecond) // most of the time it waits by now
-			if _, err := jobs.Write(ctx, job{ID: "j1", State: "new"}); err != nil {
-				t.Fatal(err)
-			}
-			if err := <-got; err != nil {
-				t.Fatal(err)
-			}
-			if es, err := g.TakeMatch(ctx, "jobs", nil, grid.TakeOptions{AllowScan: true}); !errors.Is(err, grid.ErrNotFound) {
-				t.Fatal(es, err)
-			}
+				if _, err := take(ctx, jobs, -time.Second); !errors.Is(err, grid.ErrInvalid) {
+					t.Fatalf("a negative wait: %v", err)
+				}
+				short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+				defer cancel()
+				if _, err := take(short, jobs, grid.Forever); !errors.Is(err, context.DeadlineExceeded) {
+					t.Fatalf("the context ended: %v", err)
+				}
+				got := make(chan error, 1)
+				go func() {
+					j, err := take(ctx, jobs, grid.Forever)
+					if err == nil && j.ID != "j1" {
+						err = fmt.Errorf("took %v", j)
+					}
+					got <- err
+				}()
+				time.Sleep(20 * time.Millisecond)
+				if _, err := jobs.Write(ctx, job{ID: "j1", State: "new"}); err != nil {
+					t.Fatal(err)
+				}
+				if err := <-got; err != nil {
+					t.Fatal(err)
+				}
+				if es, err := g.TakeMatch(ctx, "jobs", nil, grid.TakeOptions{AllowScan: true}); !errors.Is(err, grid.ErrNotFound) {
+					t.Fatal(es, err)
+				}
+			})
 		})
 	}
 }
@@ -177,37 +182,39 @@ func TestRoutedFiltersAskOnePartition(t *testing.T) {
 // TestReadsWait: a read by filter waits for an entry to come, or to change into one
 // that passes, and leaves it there.
 func TestReadsWait(t *testing.T) {
-	g, jobs, ctx := openJobs(t, 3)
-	done := grid.Where("state = 'done'")
-	if _, err := jobs.ReadMatch(ctx, done, grid.ReadOptions{Wait: 20 * time.Millisecond}); !errors.Is(err, grid.ErrNotFound) {
-		t.Fatal(err)
-	}
-	short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-	defer cancel()
-	if _, err := jobs.ReadMatch(short, done, grid.ReadOptions{Wait: grid.Forever}); !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatal(err)
-	}
-	const readers = 3
-	got := make(chan error, readers)
-	for range readers {
-		go func() {
-			j, err := jobs.ReadMatch(ctx, done, grid.ReadOptions{Wait: grid.Forever})
-			if err == nil && j.ID != "j1" {
-				err = fmt.Errorf("read %v", j)
-			}
-			got <- err
-		}()
-	}
-	time.Sleep(20 * time.Millisecond)
-	if _, err := jobs.Change(ctx, "j1", grid.Set("state", "done")); err != nil {
-		t.Fatal(err)
-	}
-	for range readers {
-		if err := <-got; err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		g, jobs, ctx := openJobs(t, 3)
+		done := grid.Where("state = 'done'")
+		if _, err := jobs.ReadMatch(ctx, done, grid.ReadOptions{Wait: 20 * time.Millisecond}); !errors.Is(err, grid.ErrNotFound) {
 			t.Fatal(err)
 		}
-	}
-	if es, err := g.ReadMatch(ctx, "jobs", nil, grid.ReadOptions{Limit: 10, AllowScan: true}); err != nil || len(es) != 3 {
-		t.Fatal(es, err)
-	}
+		short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+		defer cancel()
+		if _, err := jobs.ReadMatch(short, done, grid.ReadOptions{Wait: grid.Forever}); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatal(err)
+		}
+		const readers = 3
+		got := make(chan error, readers)
+		for range readers {
+			go func() {
+				j, err := jobs.ReadMatch(ctx, done, grid.ReadOptions{Wait: grid.Forever})
+				if err == nil && j.ID != "j1" {
+					err = fmt.Errorf("read %v", j)
+				}
+				got <- err
+			}()
+		}
+		time.Sleep(20 * time.Millisecond)
+		if _, err := jobs.Change(ctx, "j1", grid.Set("state", "done")); err != nil {
+			t.Fatal(err)
+		}
+		for range readers {
+			if err := <-got; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if es, err := g.ReadMatch(ctx, "jobs", nil, grid.ReadOptions{Limit: 10, AllowScan: true}); err != nil || len(es) != 3 {
+			t.Fatal(es, err)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -328,80 +329,84 @@ func TestTransactionsDoNotSkew(t *testing.T) {
 // what was there before another transaction that others may have seen in force already. It
 // waits for the outcome, and is not run again and again for it.
 func TestASingleReadWaitsForTheOutcome(t *testing.T) {
-	g, ctx := open(t, grid.Config{})
-	key := []byte("k")
-	p := space.PartitionOf(key, g.Partitions())
-	def, err := g.Describe(ctx, "default")
-	if err != nil {
-		t.Fatal(err)
-	}
-	clock, err := g.Clock(ctx, p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	run := func(ops ...space.Op) {
-		t.Helper()
-		b := g.NewAtomicBatch()
-		for _, o := range ops {
-			b.DoIn(p, o)
-		}
-		if err := g.Run(ctx, b); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		g, ctx := open(t, grid.Config{})
+		key := []byte("k")
+		p := space.PartitionOf(key, g.Partitions())
+		def, err := g.Describe(ctx, "default")
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	runs := 0
-	read := func(ctx context.Context) (value string, err error) {
-		err = g.Transact(ctx, func(tx *grid.Tx) error {
-			runs++
-			e, err := tx.Read("default", key)
-			value = string(e.Value)
-			return err
-		})
-		return value, err
-	}
-	write := space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: []byte("before")}
-	run(write)
-	id := space.TxnID{Session: 1, Number: 1}
-	write.Value = []byte("after")
-	run(space.Op{Code: space.OpPrepare, Txn: id, Home: p, Target: uint64(clock.Add(time.Minute)), Lease: time.Minute}, write)
-	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
-	defer cancel()
-	if got, err := read(short); !errors.Is(err, grid.ErrLocked) || runs != 1 {
-		t.Fatalf("%q is read while the outcome is open, in %d runs: %v", got, runs, err)
-	}
-	run(space.Op{Code: space.OpFinish, Txn: id, Flags: space.FlagCommit})
-	if got, err := read(ctx); err != nil || got != "after" {
-		t.Fatalf("%q, %v", got, err)
-	}
+		clock, err := g.Clock(ctx, p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		run := func(ops ...space.Op) {
+			t.Helper()
+			b := g.NewAtomicBatch()
+			for _, o := range ops {
+				b.DoIn(p, o)
+			}
+			if err := g.Run(ctx, b); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runs := 0
+		read := func(ctx context.Context) (value string, err error) {
+			err = g.Transact(ctx, func(tx *grid.Tx) error {
+				runs++
+				e, err := tx.Read("default", key)
+				value = string(e.Value)
+				return err
+			})
+			return value, err
+		}
+		write := space.Op{Code: space.OpWrite, Space: def.ID, Key: key, Value: []byte("before")}
+		run(write)
+		id := space.TxnID{Session: 1, Number: 1}
+		write.Value = []byte("after")
+		run(space.Op{Code: space.OpPrepare, Txn: id, Home: p, Target: uint64(clock.Add(time.Minute)), Lease: time.Minute}, write)
+		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+		defer cancel()
+		if got, err := read(short); !errors.Is(err, grid.ErrLocked) || runs != 1 {
+			t.Fatalf("%q is read while the outcome is open, in %d runs: %v", got, runs, err)
+		}
+		run(space.Op{Code: space.OpFinish, Txn: id, Flags: space.FlagCommit})
+		if got, err := read(ctx); err != nil || got != "after" {
+			t.Fatalf("%q, %v", got, err)
+		}
+	})
 }
 
 // TestTransactEndsWithItsTime: one that always meets another says so when its
 // context ends, and has no effect.
 func TestTransactEndsWithItsTime(t *testing.T) {
-	g, ctx, purses, _ := openBank(t)
-	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-	defer cancel()
-	n := 0
-	err := g.Transact(short, func(tx *grid.Tx) error {
-		p := purses.In(tx)
-		if _, err := p.Read("ann"); err != nil && !errors.Is(err, grid.ErrNotFound) {
-			return err
+	synctest.Test(t, func(t *testing.T) {
+		g, ctx, purses, _ := openBank(t)
+		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		n := 0
+		err := g.Transact(short, func(tx *grid.Tx) error {
+			p := purses.In(tx)
+			if _, err := p.Read("ann"); err != nil && !errors.Is(err, grid.ErrNotFound) {
+				return err
+			}
+			n++
+			if _, err := purses.Write(ctx, purse{"ann", n}); err != nil {
+				return err
+			}
+			return errors.Join(p.Write(purse{"ann", -1}), p.Write(purse{"bob", -1}))
+		})
+		if !errors.Is(err, grid.ErrConflict) {
+			t.Fatalf("%d runs: %v", n, err)
 		}
-		n++
-		if _, err := purses.Write(ctx, purse{"ann", n}); err != nil {
-			return err
+		if p, err := purses.Read(ctx, "ann"); err != nil || p.Coins != n {
+			t.Fatal(p, err)
 		}
-		return errors.Join(p.Write(purse{"ann", -1}), p.Write(purse{"bob", -1}))
+		if _, err := purses.Read(ctx, "bob"); !errors.Is(err, grid.ErrNotFound) {
+			t.Fatal("a transaction without an end had an effect")
+		}
 	})
-	if !errors.Is(err, grid.ErrConflict) {
-		t.Fatalf("%d runs: %v", n, err)
-	}
-	if p, err := purses.Read(ctx, "ann"); err != nil || p.Coins != n {
-		t.Fatal(p, err)
-	}
-	if _, err := purses.Read(ctx, "bob"); !errors.Is(err, grid.ErrNotFound) {
-		t.Fatal("a transaction without an end had an effect")
-	}
 }
 
 // TestTransactionsHaveBounds of keys and bytes, and refuse what cannot be.

@@ -427,7 +427,7 @@ func TestReadersBesideTheWriter(t *testing.T) {
 		}
 	})
 	// On a busy machine the readers may not have had their turn by then.
-	for i, end := 0, time.Now().Add(10*time.Second); i < 10000 || consistent.Load() == 0 && time.Now().Before(end); i++ {
+	for i, end := 0, time.Now().Add(time.Minute); i < 10000 || consistent.Load() == 0 && time.Now().Before(end); i++ {
 		apply(t, p, 0, both(i))
 	}
 	close(done)

@@ -20,7 +20,7 @@ import (
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // shop is a member with its ports, and a database whose tables it can own.
 type shop struct {

@@ -82,7 +82,8 @@ func becomeStandby(t *testing.T, server *pgtest.Server) {
 // Entries may be used for longer than a statement may last: while the server still has
 // some to send, and when it has sent the last.
 func TestEntriesTakeTheirTime(t *testing.T) {
-	const limit = 300 * time.Millisecond
+	t.Parallel()
+	const limit = 2 * time.Second // far more than the statements themselves need, also on a busy machine
 	dsn := shared.Server(t).NewDatabase(t)
 	src := sinktest.NewSource(5, space.History{5})
 	src.Define(1)
@@ -99,7 +100,7 @@ func TestEntriesTakeTheirTime(t *testing.T) {
 	n := 0
 	err = w.Entries(t.Context(), 5, &defs[0], func(*space.Entry, space.Time) error {
 		if n++; n == 1 || n == many {
-			time.Sleep(2 * limit)
+			time.Sleep(limit * 5 / 4)
 		}
 		return nil
 	})

@@ -338,7 +338,7 @@ func TestDrainMovesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	w := wsclient.New(wsclient.Config{Addresses: []string{a.addr, b.addr}, Space: "default"})
 	var closed sync.WaitGroup

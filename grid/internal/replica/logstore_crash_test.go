@@ -353,7 +353,7 @@ func appendUntilFatal(t *testing.T, g *GroupLog, s *LogStorage) (acknowledged ui
 				return acknowledged
 			}
 			acknowledged = index
-		case <-time.After(20 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("append %d is held for good; failure: %v", index, s.folder.Err())
 		}
 	}

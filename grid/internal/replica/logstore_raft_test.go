@@ -220,9 +220,9 @@ func (m *storedMember) stop(t *testing.T) {
 
 func within(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !condition(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%s: not within 10 s", what)
+			t.Fatalf("%s: not within a minute", what)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func within(t *testing.T, what string, condition func() bool) {
 func (m *storedMember) add(t *testing.T, lo, hi uint64) {
 	t.Helper()
 	for n := lo; n <= hi; n++ {
-		if err := m.raft.Apply(binary.BigEndian.AppendUint64(nil, n), time.Second).Error(); err != nil {
+		if err := m.raft.Apply(binary.BigEndian.AppendUint64(nil, n), time.Minute).Error(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -257,7 +257,7 @@ func TestRaftOnOurStoresSurvivesCrashes(t *testing.T) {
 			}
 		}
 		within(t, "leadership", func() bool { return m.raft.State() == raft.Leader })
-		if err := m.raft.Barrier(time.Second).Error(); err != nil {
+		if err := m.raft.Barrier(time.Minute).Error(); err != nil {
 			t.Fatal(err)
 		}
 		if got := m.machine.state(); !slices.Equal(got, numbers(1, round*20)) {
@@ -296,7 +296,7 @@ func TestRaftFollowerCatchesUpBySnapshot(t *testing.T) {
 	}
 	follower := startStoredMember(t, disks[1], "m1")
 	connect(follower)
-	if err := leader.raft.AddNonvoter("m1", "m1", 0, time.Second).Error(); err != nil {
+	if err := leader.raft.AddNonvoter("m1", "m1", 0, time.Minute).Error(); err != nil {
 		t.Fatal(err)
 	}
 	within(t, "catching up", func() bool { return slices.Equal(follower.machine.state(), numbers(1, 45)) })

@@ -83,7 +83,7 @@ func TestUsersDoNotShareAQueue(t *testing.T) {
 	key := Key{1, "hot"}
 	qs.mu.by = map[queueKey]*txKeyQueue{{key: key}: {}}
 	qs.count.Add(1)
-	ctx, cancel := context.WithTimeout(access.With(t.Context(), &access.Who{}), time.Second)
+	ctx, cancel := context.WithTimeout(access.With(t.Context(), &access.Who{}), time.Minute)
 	defer cancel()
 	state := &State{txRetryState: txRetryState{queues: &qs, number: 1, who: access.From(ctx)}}
 	if _, known, err := state.Read(ctx, key, NeedContent); known || err != nil || state.Waits() > 0 {

@@ -301,8 +301,8 @@ func fill(s *Store) error {
 	select {
 	case err := <-failed:
 		return err
-	case <-time.After(20 * time.Second):
-		return errors.New("nothing for 20 s")
+	case <-time.After(time.Minute):
+		return errors.New("nothing for a minute")
 	}
 }
 

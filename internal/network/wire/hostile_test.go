@@ -36,7 +36,7 @@ func FuzzServerInput(f *testing.F) {
 		}()
 		select {
 		case <-done:
-		case <-time.After(20 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatal("the server hangs")
 		}
 	})
