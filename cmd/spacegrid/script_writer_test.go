@@ -8,7 +8,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // scriptPartitions is how many partitions the members have whose stores are read.
@@ -20,7 +20,7 @@ func scriptStored(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: stored FOLDER")
 	}
-	all, err := workload.StoreContent(context.Background(), ts.MkAbs(args[0]), scriptPartitions)
+	all, err := lab.StoreContent(context.Background(), ts.MkAbs(args[0]), scriptPartitions)
 	ts.Check(err)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		fmt.Fprintln(ts.Stdout(), "space", name)

@@ -11,7 +11,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // Spaces of a run are compared with the stores but for one: entries of it end by
@@ -117,7 +116,7 @@ func compareStores(ctx context.Context, l *lab.Lab) (rows, differ int, err error
 	if err != nil {
 		return 0, 0, &brokenError{err}
 	}
-	content, err := workload.GridContent(ctx, g)
+	content, err := lab.GridContent(ctx, g)
 	partitions := g.Partitions()
 	if err := errors.Join(err, g.Close()); err != nil {
 		return 0, 0, &brokenError{err}
@@ -133,7 +132,7 @@ func compareStores(ctx context.Context, l *lab.Lab) (rows, differ int, err error
 	for _, m := range l.All() {
 		folders = append(folders, m.StoreDir())
 	}
-	differences, err := workload.StoresDiffer(ctx, folders, partitions, content)
+	differences, err := lab.StoresDiffer(ctx, folders, partitions, content)
 	if err != nil {
 		return rows, 0, &brokenError{err}
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // returnTime is how long the released build may take to find out that it must not go on.
@@ -68,12 +67,12 @@ func (u *upgrade) comeBack(ctx context.Context) error {
 
 // held is what a member has that does not run.
 type held struct {
-	store workload.Content
+	store lab.Content
 	files map[string][sha256.Size]byte // all but those of databases, which are written anew at each start
 }
 
 func holdings(ctx context.Context, m *lab.Member) (h held, err error) {
-	if h.store, err = workload.StoreContent(ctx, m.StoreDir(), upgradePartitions); err != nil {
+	if h.store, err = lab.StoreContent(ctx, m.StoreDir(), upgradePartitions); err != nil {
 		return h, err
 	}
 	h.files = map[string][sha256.Size]byte{}

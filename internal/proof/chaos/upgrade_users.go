@@ -239,7 +239,7 @@ func (u *users) end(ctx context.Context, r *UpgradeResult) error {
 		return &brokenError{err}
 	}
 	defer func() { _ = g.Close() }() // a remote handle: nothing is lost with it
-	content, err := workload.GridContent(ctx, g, usersSpace)
+	content, err := lab.GridContent(ctx, g, usersSpace)
 	if err != nil {
 		return &brokenError{err}
 	}

@@ -5,14 +5,14 @@ import (
 	"fmt"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // ReadStore reads what the store in a folder holds of a space, whose member must
 // have stopped, in a grid of so many partitions. Nothing is asked of any member and
 // nothing is changed.
-func ReadStore(ctx context.Context, dir, name string, partitions int) (map[string]workload.StoredEntry, error) {
-	all, err := workload.StoreContent(ctx, dir, partitions)
+func ReadStore(ctx context.Context, dir, name string, partitions int) (map[string]lab.StoredEntry, error) {
+	all, err := lab.StoreContent(ctx, dir, partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func ReadStore(ctx context.Context, dir, name string, partitions int) (map[strin
 }
 
 // ReadGrid reads what the grid answers to a query for everything in a space.
-func ReadGrid(ctx context.Context, g *grid.Grid, name string) (map[string]workload.StoredEntry, error) {
-	all, err := workload.GridContent(ctx, g, name)
+func ReadGrid(ctx context.Context, g *grid.Grid, name string) (map[string]lab.StoredEntry, error) {
+	all, err := lab.GridContent(ctx, g, name)
 	return all[name], err
 }

@@ -253,7 +253,7 @@ func (l *Lab) AwaitSpread(ctx context.Context, leaders int) (led map[string][]in
 // AwaitPump waits until every store has everything that its member has, and
 // returns the sum of what was missing at the last look.
 func (l *Lab) AwaitPump(ctx context.Context, within time.Duration) (backlog uint64, err error) {
-	err = Poll(ctx, within, "wait for the pump", func(ctx context.Context) error {
+	err = Poll(ctx, within, "wait for the stores", func(ctx context.Context) error {
 		backlog = 0
 		for _, m := range l.members {
 			var s grid.PumpStatus

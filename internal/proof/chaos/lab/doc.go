@@ -12,6 +12,9 @@
 //
 // A [Resizer] adds two members and removes them again, beside the load and the faults of a test.
 //
+// [GridContent] and [StoreContent] read all entries of a grid and of a stopped member's store, and
+// [StoresDiffer] compares them.
+//
 // Members are processes of the program under test, as it is shipped. The lab knows
 // them by their command line, their doors and what they say of themselves; it does
 // not reach into them. What is done to them is chosen elsewhere.

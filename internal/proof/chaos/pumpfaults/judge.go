@@ -12,7 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // maxMemory is what a member may have at its peak. Backlogs are bounded by
@@ -31,7 +31,7 @@ func (t *trial) lines(ctx context.Context) ([]Line, error) {
 	if err := errors.Join(t.flush(ctx), t.lab.AwaitSettled(ctx), t.remember()); err != nil {
 		return nil, fmt.Errorf("pumpfaults: after all proofs: %w", err)
 	}
-	all, err := workload.GridContent(ctx, t.grid, spaceName)
+	all, err := lab.GridContent(ctx, t.grid, spaceName)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (t *trial) lines(ctx context.Context) ([]Line, error) {
 	}
 	embedded := faults{lost: t.record.wrong}
 	for _, m := range t.lab.All() {
-		have, err := workload.StoreContent(ctx, m.StoreDir(), partitions)
+		have, err := lab.StoreContent(ctx, m.StoreDir(), partitions)
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +61,7 @@ func (t *trial) lines(ctx context.Context) ([]Line, error) {
 	return []Line{t.line(pebble, embedded, 0), t.line(relation, relational, t.letters)}, nil
 }
 
-func versions(all workload.Content) content {
+func versions(all lab.Content) content {
 	c := make(content, len(all[spaceName]))
 	for key, e := range all[spaceName] {
 		c[key] = e.Version

@@ -23,7 +23,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/fault"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab/labtest"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/status/scale"
 )
 
@@ -269,14 +268,14 @@ func (s *stage) compareCopies(t *testing.T, workers []*grid.Eventual[entry]) map
 // coldStart stops the members, compares their stores with the grid, and starts them from those alone.
 func (s *stage) coldStart(t *testing.T) {
 	must(t, s.lab.AwaitSettled(t.Context()))
-	content := value(workload.GridContent(within(t), s.admin, "ledger", "ledger-collisions", "saved"))(t)
+	content := value(lab.GridContent(within(t), s.admin, "ledger", "ledger-collisions", "saved"))(t)
 	must(t, s.lab.StopAll())
 	var stores []string
 	for _, m := range s.lab.All() {
 		stores = append(stores, m.StoreDir())
 		must(t, m.RemoveLogs())
 	}
-	for _, difference := range value(workload.StoresDiffer(t.Context(), stores, partitions, content))(t) {
+	for _, difference := range value(lab.StoresDiffer(t.Context(), stores, partitions, content))(t) {
 		t.Error(difference)
 	}
 	s.start(t)

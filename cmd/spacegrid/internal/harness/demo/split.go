@@ -19,7 +19,6 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -99,7 +98,7 @@ type splitDemo struct {
 	dir       string
 	members   splitMembers
 	notes     []*grid.Eventual[note] // by member
-	committed workload.Content       // the latest linearizable scan
+	committed lab.Content            // the latest linearizable scan
 	report    splitReport
 }
 
@@ -228,18 +227,18 @@ func (d *splitDemo) converge(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	committed, err := workload.GridContent(ctx, client, noteSpace)
+	committed, err := lab.GridContent(ctx, client, noteSpace)
 	if err := errors.Join(err, client.Close()); err != nil {
 		return err
 	}
 	d.committed = committed
 	return lab.Poll(ctx, convergeTime, "wait until the views agree", func(ctx context.Context) error {
 		for i, g := range d.members.grids {
-			view, err := workload.GridContent(ctx, g, noteSpace)
+			view, err := lab.GridContent(ctx, g, noteSpace)
 			if err != nil {
 				return err
 			}
-			if !maps.EqualFunc(view[noteSpace], committed[noteSpace], func(a, b workload.StoredEntry) bool { return slices.Equal(a.Value, b.Value) }) {
+			if !maps.EqualFunc(view[noteSpace], committed[noteSpace], func(a, b lab.StoredEntry) bool { return slices.Equal(a.Value, b.Value) }) {
 				return fmt.Errorf("the view of %s differs from the committed entries", splitNames[i])
 			}
 		}
@@ -259,7 +258,7 @@ func (d *splitDemo) compareStores(ctx context.Context) error {
 	for _, name := range splitNames {
 		stores = append(stores, filepath.Join(d.dir, name, "store"))
 	}
-	differences, err := workload.StoresDiffer(ctx, stores, splitPartitions, d.committed)
+	differences, err := lab.StoresDiffer(ctx, stores, splitPartitions, d.committed)
 	for _, difference := range differences {
 		d.app.Notef("violation: %s", difference)
 		d.report.StoreDifferences += difference.Entries

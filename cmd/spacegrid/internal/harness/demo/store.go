@@ -6,7 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // readStore reads the seats that a store has, whose member must have stopped.
@@ -19,7 +19,7 @@ func readStore(ctx context.Context, dir string, partitions int) (soldRows, error
 }
 
 // seatRows reads the buyers out of rows.
-func seatRows(rows map[string]workload.StoredEntry) (soldRows, error) {
+func seatRows(rows map[string]lab.StoredEntry) (soldRows, error) {
 	seats := make(soldRows, len(rows))
 	for key, r := range rows {
 		var s seat

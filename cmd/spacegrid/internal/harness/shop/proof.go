@@ -12,7 +12,6 @@ import (
 	"github.com/spacegrid/spacegrid/examples/shop/webshop"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 )
 
 // maxViolations limits the findings that a proof lists.
@@ -25,7 +24,7 @@ type books struct {
 }
 
 // readBooks reads the books through a function that returns all entries of a space.
-func (r *rig) readBooks(read func(space string) (map[string]workload.StoredEntry, error)) (books, error) {
+func (r *rig) readBooks(read func(space string) (map[string]lab.StoredEntry, error)) (books, error) {
 	b := books{orders: map[webshop.Order]bool{}}
 	err := eachValue(read, "orders", func(o webshop.Order) { b.orders[o] = true })
 	counters := "visits"
@@ -38,7 +37,7 @@ func (r *rig) readBooks(read func(space string) (map[string]workload.StoredEntry
 	return b, err
 }
 
-func eachValue[T any](read func(string) (map[string]workload.StoredEntry, error), space string, fn func(T)) error {
+func eachValue[T any](read func(string) (map[string]lab.StoredEntry, error), space string, fn func(T)) error {
 	entries, err := read(space)
 	for _, e := range entries {
 		var v T
@@ -119,7 +118,7 @@ func (r *rig) prove(ctx context.Context, calls []call) (*proof, error) {
 	var p *proof
 	// Eventual writes commit after their calls are answered, so wait until the count is plausible and steady.
 	err := lab.Poll(ctx, patience, "the visits are committed", func(ctx context.Context) error {
-		b, err := r.readBooks(func(space string) (map[string]workload.StoredEntry, error) {
+		b, err := r.readBooks(func(space string) (map[string]lab.StoredEntry, error) {
 			return harness.ReadGrid(ctx, r.grid, space)
 		})
 		if err != nil {
@@ -145,11 +144,11 @@ func (r *rig) prove(ctx context.Context, calls []call) (*proof, error) {
 	}
 	for i := range members {
 		name := fmt.Sprint("m", i+1)
-		content, err := workload.StoreContent(ctx, filepath.Join(r.dir, "data", name, "store"), r.grid.Partitions())
+		content, err := lab.StoreContent(ctx, filepath.Join(r.dir, "data", name, "store"), r.grid.Partitions())
 		if err != nil {
 			return nil, err
 		}
-		b, err := r.readBooks(func(space string) (map[string]workload.StoredEntry, error) { return content[space], nil })
+		b, err := r.readBooks(func(space string) (map[string]lab.StoredEntry, error) { return content[space], nil })
 		if err != nil {
 			return nil, err
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
@@ -116,7 +115,7 @@ type claimsTally struct {
 }
 
 // history puts together what all processes have recorded, and what is left.
-func (c *crew) history(left workload.Content) (h *check.ClaimHistory, t claimsTally, err error) {
+func (c *crew) history(left lab.Content) (h *check.ClaimHistory, t claimsTally, err error) {
 	h = &check.ClaimHistory{}
 	if h.Writes, err = readWorkLog[check.JobWrite](c.work.path("writes")); err != nil {
 		return nil, t, err
@@ -191,7 +190,7 @@ func grantsOf(holder string, lines []holderLine, t *claimsTally) (grants []check
 }
 
 // jobsOf reads which jobs entries are.
-func jobsOf(rows map[string]workload.StoredEntry) ([]check.Job, error) {
+func jobsOf(rows map[string]lab.StoredEntry) ([]check.Job, error) {
 	var jobs []check.Job
 	for key, row := range rows {
 		var e errand

@@ -17,7 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 // maxLineBytes bounds one line. As JSON a value takes up to ten times its size.
@@ -107,7 +107,7 @@ func byValue(v any) any {
 }
 
 // rowsOf turns entries of fields into rows.
-func rowsOf(entries map[string]workload.StoredEntry) (jsonRows, error) {
+func rowsOf(entries map[string]lab.StoredEntry) (jsonRows, error) {
 	rows := make(jsonRows, len(entries))
 	for key, e := range entries {
 		if e.Kind != grid.Fields {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
@@ -177,7 +177,7 @@ func (w *work) drainParcels(ctx context.Context) (err error) {
 }
 
 // takeHistory reads what the client has recorded.
-func (w *work) takeHistory(left map[string]workload.StoredEntry) (h *check.TakeHistory, keys []string, err error) {
+func (w *work) takeHistory(left map[string]lab.StoredEntry) (h *check.TakeHistory, keys []string, err error) {
 	h = &check.TakeHistory{}
 	if h.Writes, err = readWorkLog[check.Write](w.path("writes")); err != nil {
 		return nil, nil, err

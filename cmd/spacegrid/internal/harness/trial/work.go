@@ -22,7 +22,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
 	"github.com/spacegrid/spacegrid/internal/proof/check"
 )
 
@@ -218,13 +217,13 @@ func (w *work) onlyVisible(ctx context.Context, name string) error {
 }
 
 // contents reads spaces from the grid.
-func (w *work) contents(ctx context.Context, names ...string) (all workload.Content, partitions int, err error) {
+func (w *work) contents(ctx context.Context, names ...string) (all lab.Content, partitions int, err error) {
 	g, err := grid.Dial(ctx, w.cluster.Addrs()...)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, g.Close()) }()
-	all = workload.Content{}
+	all = lab.Content{}
 	for _, name := range names {
 		if all[name], err = harness.ReadGrid(ctx, g, name); err != nil {
 			return nil, 0, fmt.Errorf("space %s: %w", name, err)
@@ -235,7 +234,7 @@ func (w *work) contents(ctx context.Context, names ...string) (all workload.Cont
 
 // storesDiffer stops the members and counts the entries in which their stores are
 // not what the grid was.
-func (w *work) storesDiffer(ctx context.Context, want workload.Content, partitions int) (int, error) {
+func (w *work) storesDiffer(ctx context.Context, want lab.Content, partitions int) (int, error) {
 	if err := w.cluster.StopAll(); err != nil {
 		return 0, err
 	}

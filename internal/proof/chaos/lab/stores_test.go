@@ -1,6 +1,6 @@
 //go:build proof
 
-package workload_test
+package lab_test
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/proof/chaos/workload"
+	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
 
 type stored struct {
@@ -39,7 +39,7 @@ func TestStoresDiffer(t *testing.T) {
 	if _, err := s.Delete(t.Context(), "k7"); err != nil {
 		t.Fatal(err)
 	}
-	want, err := workload.GridContent(t.Context(), g)
+	want, err := lab.GridContent(t.Context(), g)
 	if err != nil || len(want["stored"]) != 49 {
 		t.Fatalf("the grid has %d entries, %v", len(want["stored"]), err)
 	}
@@ -47,19 +47,19 @@ func TestStoresDiffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	folders := []string{filepath.Join(dir, "store")}
-	for name, change := range map[string]func(workload.StoredEntry){
-		"":           func(workload.StoredEntry) {},
-		"is missing": func(e workload.StoredEntry) { want["stored"]["k7"] = e },
-		"should not be there": func(workload.StoredEntry) {
+	for name, change := range map[string]func(lab.StoredEntry){
+		"":           func(lab.StoredEntry) {},
+		"is missing": func(e lab.StoredEntry) { want["stored"]["k7"] = e },
+		"should not be there": func(lab.StoredEntry) {
 			delete(want["stored"], "k7")
 			delete(want["stored"], "k8")
 		},
-		"should have": func(workload.StoredEntry) {
+		"should have": func(lab.StoredEntry) {
 			e := want["stored"]["k8"]
 			e.Version++
 			want["stored"]["k8"] = e
 		},
-		"k9": func(e workload.StoredEntry) {
+		"k9": func(e lab.StoredEntry) {
 			e.Value = bytes.Clone(e.Value)
 			e.Value[len(e.Value)-1]++
 			want["stored"]["k9"] = e
@@ -68,7 +68,7 @@ func TestStoresDiffer(t *testing.T) {
 		before := want["stored"]
 		want["stored"] = maps.Clone(before)
 		change(before["k9"])
-		got, err := workload.StoresDiffer(t.Context(), folders, 8, want)
+		got, err := lab.StoresDiffer(t.Context(), folders, 8, want)
 		want["stored"] = before
 		switch {
 		case err != nil:

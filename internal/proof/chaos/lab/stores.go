@@ -1,4 +1,4 @@
-package workload
+package lab
 
 import (
 	"bytes"
@@ -47,10 +47,10 @@ func GridContent(ctx context.Context, g *grid.Grid, names ...string) (Content, e
 		all[name] = map[string]StoredEntry{}
 		for e, err := range g.Query(ctx, name, nil, grid.QueryOptions{AllowScan: true}) {
 			if err != nil {
-				return nil, fmt.Errorf("workload: space %s: %w", name, err)
+				return nil, fmt.Errorf("lab: space %s: %w", name, err)
 			}
 			if _, twice := all[name][string(e.Key)]; twice {
-				return nil, fmt.Errorf("workload: space %s: the query answered key %q twice", name, e.Key)
+				return nil, fmt.Errorf("lab: space %s: the query answered key %q twice", name, e.Key)
 			}
 			all[name][string(e.Key)] = StoredEntry{e.Kind, bytes.Clone(e.Value), e.Version}
 		}
@@ -85,11 +85,11 @@ func StoreContent(ctx context.Context, folder string, partitions int) (all Conte
 	for _, at := range positions {
 		_, err := r.Scan(ctx, at.Partition, func(id space.ID, e space.Entry) error {
 			if p := space.PartitionOf(e.Key, partitions); p != at.Partition {
-				return fmt.Errorf("workload: key %q lies in partition %d, not in its own, %d", e.Key, at.Partition, p)
+				return fmt.Errorf("lab: key %q lies in partition %d, not in its own, %d", e.Key, at.Partition, p)
 			}
 			of := byID[id]
 			if of == nil {
-				return fmt.Errorf("workload: key %q is of space %d, which the store does not know", e.Key, id)
+				return fmt.Errorf("lab: key %q is of space %d, which the store does not know", e.Key, id)
 			}
 			of[string(e.Key)] = StoredEntry{e.Kind, bytes.Clone(e.Value), e.Version}
 			return nil
@@ -122,7 +122,7 @@ func StoresDiffer(ctx context.Context, folders []string, partitions int, want Co
 	for _, folder := range folders {
 		have, err := StoreContent(ctx, folder, partitions)
 		if err != nil {
-			return all, fmt.Errorf("workload: store in %s: %w", folder, err)
+			return all, fmt.Errorf("lab: store in %s: %w", folder, err)
 		}
 		for _, name := range slices.Sorted(maps.Keys(want)) {
 			d := Difference{Folder: folder, Space: name}
