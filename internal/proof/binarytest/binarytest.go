@@ -67,7 +67,7 @@ func Share(run func() int) int {
 func build(ctx context.Context, dir string) (string, error) {
 	path := filepath.Join(dir, "spacegrid")
 	// Unlike go build, go run keeps the linked program in the build cache, so all test packages share one
-	// link with each other and with the demo. With -exec, it runs "cp PROGRAM path" instead of the program.
+	// link with each other and with the README. With -exec, it runs "cp PROGRAM path" instead of the program.
 	//nolint:gosec // our own program, to a directory of our own
 	out, err := exec.CommandContext(ctx, "go", "run", "-exec", "cp", command, path).CombinedOutput()
 	if err != nil {

@@ -101,6 +101,10 @@ var restrictions = []restriction{
 	{pkg: "examples/...", only: []string{"member", "grid", "grid/space", "processingunit/...", "datapump", "writer", "reader"}},
 	{pkg: "docs/...", only: []string{"member", "grid", "grid/client", "grid/space", "processingunit/...", "datapump", "writer", "reader", "telemetry"}},
 
+	// A newcomer waits while the demo compiles, so it has no ports, connectors or workloads.
+	{pkg: "cmd/demo", only: []string{"cmd/internal/ticketsale", "grid", "internal/sys/pace"}, stdOnly: true},
+	{pkg: "cmd/internal/ticketsale", only: []string{"grid", "grid/space", "processingunit", "internal/proof/chaos/lab"}},
+
 	// What the subcommands share imports none of them.
 	{pkg: "cmd/spacegrid/internal/cli/...", only: []string{"grid", "grid/space", "grid/cluster", "gateway/form", "internal/..."}},
 }

@@ -19,7 +19,7 @@ func TestProgramsLinkTheListedModules(t *testing.T) {
 	t.Setenv("GOARCH", "amd64")
 	t.Setenv("CGO_ENABLED", "0")
 	for name, pkg := range map[string]string{
-		"command": "cmd/spacegrid", "member": "member", "embedded": "processingunit", "client": "grid/client", "telemetry": "telemetry",
+		"command": "cmd/spacegrid", "demo": "cmd/demo", "member": "member", "embedded": "processingunit", "client": "grid/client", "telemetry": "telemetry",
 	} {
 		linked := goTool(t, "list", "-deps", "-f", "{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}", module+"/"+pkg)
 		slices.Sort(linked)

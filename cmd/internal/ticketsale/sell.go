@@ -1,6 +1,6 @@
 //go:build !brokendemo
 
-package demo
+package ticketsale
 
 import (
 	"context"

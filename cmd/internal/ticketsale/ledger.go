@@ -1,4 +1,4 @@
-package demo
+package ticketsale
 
 import (
 	"sync"
@@ -13,29 +13,29 @@ const (
 	latencyDigits = 3
 )
 
-// claim says that a buyer asked for a seat.
-type claim struct {
+// order is a buyer's request for a seat.
+type order struct {
 	seat  string
 	buyer string
 }
 
-// receipt is a claim that the grid has acknowledged.
+// receipt is an order that the grid has acknowledged.
 type receipt struct {
-	claim
+	order
 	at time.Time // when the answer arrived
 }
 
-// ledger is the buyers' own account of the sale, kept on their side of the
+// ledger is the buyers' own record of the sale, kept on their side of the
 // network. It knows nothing of the members but their answers. Its methods may be
 // called concurrently.
 type ledger struct {
-	mu        sync.Mutex
-	receipts  []receipt
-	unclear   []claim // asked for, outcome unknown
-	refused   int     // the seat had been sold before
-	failed    int     // proved to have had no effect
-	firstFail error
-	latency   *hdrhistogram.Histogram
+	mu            sync.Mutex
+	receipts      []receipt
+	indeterminate []order // asked for, outcome unknown
+	refused       int     // the seat had been sold before
+	failed        int     // reported to have had no effect
+	firstError    error
+	latency       *hdrhistogram.Histogram
 }
 
 func newLedger() *ledger {
@@ -43,14 +43,14 @@ func newLedger() *ledger {
 }
 
 // sold records an acknowledgement; asked is when the request was due.
-func (l *ledger) sold(c claim, asked, now time.Time) {
+func (l *ledger) sold(c order, asked, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.receipts = append(l.receipts, receipt{c, now})
 	l.tookLocked(now.Sub(asked))
 }
 
-// refusal records that the seat was gone.
+// refusal records that the seat was already sold.
 func (l *ledger) refusal(asked, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,11 +58,11 @@ func (l *ledger) refusal(asked, now time.Time) {
 	l.tookLocked(now.Sub(asked))
 }
 
-// doubt records a request whose outcome is unknown.
-func (l *ledger) doubt(c claim, err error) {
+// unknownOutcome records a request whose outcome is unknown.
+func (l *ledger) unknownOutcome(c order, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unclear = append(l.unclear, c)
+	l.indeterminate = append(l.indeterminate, c)
 	l.noteLocked(err)
 }
 
@@ -75,8 +75,8 @@ func (l *ledger) failure(err error) {
 }
 
 func (l *ledger) noteLocked(err error) {
-	if l.firstFail == nil {
-		l.firstFail = err
+	if l.firstError == nil {
+		l.firstError = err
 	}
 }
 
@@ -85,10 +85,10 @@ func (l *ledger) tookLocked(d time.Duration) {
 	_ = l.latency.RecordValue(min(max(d.Microseconds(), 1), latencyMax))
 }
 
-// tally is the ledger in numbers.
+// tally has the ledger's counters and latencies.
 type tally struct {
-	sold, refused, unclear, failed int
-	p50, p99                       time.Duration
+	sold, refused, indeterminate, failed int
+	p50, p99                             time.Duration
 }
 
 // answered is how many requests have a clear answer.
@@ -98,16 +98,16 @@ func (l *ledger) tally() tally {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return tally{
-		sold: len(l.receipts), refused: l.refused, unclear: len(l.unclear), failed: l.failed,
+		sold: len(l.receipts), refused: l.refused, indeterminate: len(l.indeterminate), failed: l.failed,
 		p50: time.Duration(l.latency.ValueAtQuantile(50)) * time.Microsecond,
 		p99: time.Duration(l.latency.ValueAtQuantile(99)) * time.Microsecond,
 	}
 }
 
-// longestGap returns the longest time without a receipt of those that count, among
-// the gaps that end after from and begin before to. If none comes after from, the
-// gap is all of the time up to to. Receipts are in the order of their arrival.
-func longestGap(receipts []receipt, counts func(*receipt) bool, from, to time.Time) time.Duration {
+// longestPause returns the longest time without a receipt of those that count, among
+// the pauses that end after from and begin before to. If none comes after from, the
+// pause is all of the time up to to. Receipts are in the order of their arrival.
+func longestPause(receipts []receipt, counts func(*receipt) bool, from, to time.Time) time.Duration {
 	var longest time.Duration
 	last, resumed := from, false
 	for i := range receipts {

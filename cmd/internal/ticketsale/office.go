@@ -1,4 +1,4 @@
-package demo
+package ticketsale
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// Names of the on-sale: the space, the unit and its one handler.
+// The names of the space, the unit and its handler. Members of earlier releases use the same.
 const (
 	seatSpace   = "seats"
 	officeUnit  = "box-office"
@@ -36,7 +36,7 @@ type sold struct {
 	Cents int64  `grid:"cents"`
 }
 
-// boxOffice is the application that the demo runs inside the grid: it sells a
+// boxOffice is the application that the demo runs waiting the grid: it sells a
 // seat to one buyer and refuses everybody after that.
 func boxOffice() *processingunit.Unit {
 	u := processingunit.New(officeUnit)
@@ -59,7 +59,7 @@ const (
 	rowsPerSection = 40
 )
 
-// venue returns the seats of a house of n, the best first.
+// venue returns n seats, the best first.
 func venue(n int) []seat {
 	seats := make([]seat, n)
 	for i := range seats {

@@ -1,4 +1,4 @@
-package demo
+package ticketsale
 
 import (
 	"context"
@@ -15,41 +15,41 @@ import (
 )
 
 const (
-	// quietBuyers come each second before the burst.
-	quietBuyers = 10
-	// sellBudget bounds one request. It is longer than any failover.
-	sellBudget = 8 * time.Second
+	// presaleRate is how many buyers arrive each second before the burst.
+	presaleRate = 10
+	// sellTimeout bounds one request. It is longer than any failover.
+	sellTimeout = 8 * time.Second
 	// maxTickets is the most that one buyer wants.
 	maxTickets = 6
-	// maxTries bounds how often one buyer asks before he gives up.
+	// maxTries bounds how often one buyer asks before giving up.
 	maxTries = 40
-	// hotness bends the choice towards the best seats: of so many random places
-	// in the list of free seats, the best one is taken.
-	hotness = 3
-	// mapEvery is how old the seat map gets that buyers choose from. Two buyers
-	// who look at the same map want the same seats.
-	mapEvery = 150 * time.Millisecond
+	// seatDraws skews the choice towards the best seats: a buyer draws so many
+	// free seats, and asks for the best of them.
+	seatDraws = 3
+	// seatMapInterval is how often the seat map is refreshed. Buyers who choose
+	// from a stale map compete for the same seats.
+	seatMapInterval = 150 * time.Millisecond
 )
 
-// seatMap is what the buyers' screens show: the seats that are free as far as
-// anybody has heard, the best first.
+// seatMap is what the buyers choose from: the seats that are free as far as
+// any of them knows, the best first.
 type seatMap struct {
 	seats []string
-	gone  []atomic.Bool
+	taken []atomic.Bool
 	free  atomic.Pointer[[]int32]
 }
 
 func newSeatMap(seats []string) *seatMap {
-	m := &seatMap{seats: seats, gone: make([]atomic.Bool, len(seats))}
+	m := &seatMap{seats: seats, taken: make([]atomic.Bool, len(seats))}
 	m.refresh()
 	return m
 }
 
-// refresh renews what the screens show, and returns how many seats are free.
+// refresh rebuilds the list of free seats, and returns how many seats are free.
 func (m *seatMap) refresh() int {
 	free := make([]int32, 0, len(m.seats))
-	for i := range m.gone {
-		if !m.gone[i].Load() {
+	for i := range m.taken {
+		if !m.taken[i].Load() {
 			free = append(free, int32(i))
 		}
 	}
@@ -64,22 +64,22 @@ func (m *seatMap) pick(r *rand.Rand) int {
 		return -1
 	}
 	best := r.IntN(len(free))
-	for range hotness - 1 {
+	for range seatDraws - 1 {
 		best = min(best, r.IntN(len(free)))
 	}
 	return int(free[best])
 }
 
-// crowd is the buyers: they arrive by a schedule that does not wait for answers.
+// crowd is an open-loop load: buyers arrive on schedule, whether or not earlier ones have their answers.
 type crowd struct {
 	seats   *seatMap
 	ledger  *ledger
-	windows []*grid.Grid // the buyers' connections
+	clients []*grid.Grid // the buyers' connections
 	seed    uint64
 
 	arrived atomic.Int64
-	inside  atomic.Int64
-	wg      sync.WaitGroup
+	waiting atomic.Int64
+	buying  sync.WaitGroup
 }
 
 // arrive lets n buyers come over a time, at random moments with even density, and
@@ -90,7 +90,7 @@ func (c *crowd) arrive(ctx context.Context, first, n int, over time.Duration) {
 	start := time.Now()
 	due := time.Duration(0)
 	for i := range n {
-		// The sum of exponential pauses is a crowd without appointments.
+		// Exponential pauses make the arrivals a Poisson process.
 		due += time.Duration(r.ExpFloat64() * float64(over) / float64(n))
 		at := start.Add(due)
 		if wait := time.Until(at); wait > 0 {
@@ -104,47 +104,47 @@ func (c *crowd) arrive(ctx context.Context, first, n int, over time.Duration) {
 			return
 		}
 		c.arrived.Add(1)
-		c.inside.Add(1)
-		c.wg.Go(func() {
-			defer c.inside.Add(-1)
+		c.waiting.Add(1)
+		c.buying.Go(func() {
+			defer c.waiting.Add(-1)
 			c.buy(ctx, first+i, at)
 		})
 	}
 }
 
-// buy is one buyer: he wants some tickets, tries for good seats, and for others
-// when those are gone.
+// buy is one buyer, who wants some tickets and asks for other seats when the
+// chosen ones are sold.
 func (c *crowd) buy(ctx context.Context, number int, asked time.Time) {
 	r := rand.New(rand.NewPCG(c.seed, 1<<32+uint64(number)))
 	buyer := fmt.Sprintf("buyer-%06d", number)
-	window := c.windows[number%len(c.windows)]
+	client := c.clients[number%len(c.clients)]
 	wanted := 1 + r.IntN(maxTickets)
 	for range maxTries {
 		i := c.seats.pick(r)
 		if i < 0 || wanted == 0 || ctx.Err() != nil {
 			return
 		}
-		got, gone := c.ask(ctx, window, claim{c.seats.seats[i], buyer}, asked)
+		got, taken := c.ask(ctx, client, order{c.seats.seats[i], buyer}, asked)
 		if got {
 			wanted--
 		}
-		if gone {
-			c.seats.gone[i].Store(true)
+		if taken {
+			c.seats.taken[i].Store(true)
 		}
 		asked = time.Now()
 	}
 }
 
-// ask sends one request and enters what became of it. It reports whether the seat
+// ask sends one request and records its outcome. It reports whether the seat
 // is the buyer's, and whether it is to be taken off the map.
-func (c *crowd) ask(ctx context.Context, window *grid.Grid, want claim, asked time.Time) (got, gone bool) {
-	ctx, cancel := context.WithTimeout(ctx, sellBudget)
+func (c *crowd) ask(ctx context.Context, client *grid.Grid, want order, asked time.Time) (got, taken bool) {
+	ctx, cancel := context.WithTimeout(ctx, sellTimeout)
 	defer cancel()
-	answer, err := processingunit.Call[sold](ctx, window, officeUnit, sellHandler, want.seat, sell{Seat: want.seat, Buyer: want.buyer})
+	answer, err := processingunit.Call[sold](ctx, client, officeUnit, sellHandler, want.seat, sell{Seat: want.seat, Buyer: want.buyer})
 	now := time.Now()
 	switch {
 	case err == nil && (answer.Seat != want.seat || answer.Buyer != want.buyer):
-		c.ledger.doubt(want, fmt.Errorf("%s asked for %s and got a receipt of %s for %s", want.buyer, want.seat, answer.Buyer, answer.Seat))
+		c.ledger.unknownOutcome(want, fmt.Errorf("%s asked for %s and got a receipt of %s for %s", want.buyer, want.seat, answer.Buyer, answer.Seat))
 		return false, true
 	case err == nil:
 		c.ledger.sold(want, asked, now)
@@ -156,7 +156,7 @@ func (c *crowd) ask(ctx context.Context, window *grid.Grid, want claim, asked ti
 		c.ledger.failure(err)
 		return false, false
 	}
-	c.ledger.doubt(want, err)
+	c.ledger.unknownOutcome(want, err)
 	return false, true
 }
 
@@ -165,8 +165,8 @@ func isSoldOut(err error, id string) bool {
 	return errors.As(err, &refusal) && refusal.Message == soldOut(id)
 }
 
-// hadNoEffect reports whether an error promises that nothing has changed. Whether
-// that is true is seen in the end: a buyer who owns a seat all the same was lied to.
+// hadNoEffect reports whether an error promises that nothing has changed. The verdict
+// checks that: if the buyer has the seat nevertheless, it is a phantom sale.
 func hadNoEffect(err error) bool {
 	var refusal *grid.HandlerError
 	var refused *space.Error
