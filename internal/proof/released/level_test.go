@@ -77,7 +77,7 @@ func TestLocksBelowLevelAtomic(t *testing.T) {
 
 // At the level of every release, a MULTI takes effect once and as a whole, whatever its reads reply.
 func TestMultiAtEarlierLevels(t *testing.T) {
-	for _, release := range []string{"3d75f7a", "1d9831c", "427538a1", "5dc3cee5"} {
+	for _, release := range []string{"3d75f7a", "1d9831c", "427538a1", "5dc3cee5", "a44dc660"} {
 		g := open(t, filepath.Join(unpack(t, "testdata/"+release+".tar.gz"), "data"))
 		t.Cleanup(func() { g.Close() })
 		client, ctx := redisClient(t, g), t.Context()

@@ -15,7 +15,7 @@
 //
 //	go test ./internal/proof/surface -update
 //
-// which adds lines and removes none.
+// which adds lines and removes none. The lists are those of release 0.7.0.
 //
 // Names and signatures are compared as text: a type that is the same under another
 // name counts as a change. How things behave is for the tests of their packages.

@@ -197,7 +197,7 @@ func upgrades() []Suite {
 		},
 		{
 			Name: "upgrade", About: "from each release to this build under load, back, and forward again; then in `ORDERS` random orders",
-			Kind: Long, Cores: Waits, Usual: 110 * minute, Builds: binary,
+			Kind: Long, Cores: Waits, Usual: 140 * minute, Builds: binary,
 			steps: func(v Vars) ([]Step, error) {
 				return []Step{
 					step("whole", eachBuild(v, "", upgrade+" $(ARGS)")),
