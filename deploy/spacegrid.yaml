@@ -11,7 +11,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 spec:
   maxUnavailable: 1
   selector:
@@ -59,7 +59,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 ---
 # Source: spacegrid/templates/config.yaml
 apiVersion: v1
@@ -70,7 +70,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 data:
   spacegrid.yaml: |
     after-leave: wait
@@ -129,7 +129,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 spec:
   type: ClusterIP
   selector:
@@ -151,7 +151,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -171,7 +171,7 @@ metadata:
   labels:
     app.kubernetes.io/name: spacegrid
     app.kubernetes.io/instance: "spacegrid"
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0-dev"
 spec:
   replicas: 3
   serviceName: spacegrid-members
@@ -216,7 +216,7 @@ spec:
               fieldPath: spec.nodeName
         - name: SPACEGRID_ADMIN
           value: /data
-        image: spacegrid:0.7.0
+        image: spacegrid:0.8.0-dev
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -4,4 +4,4 @@ package version
 
 // Program is the version of the program, as Semantic Versioning has it and without a v
 // before it.
-const Program = "0.7.0"
+const Program = "0.8.0-dev"
