@@ -36,8 +36,8 @@ func checkCompileOnce(t *Tree) []Finding {
 		}
 		if lines > recompiledLinesMax {
 			found = append(found, Finding{Path: pkg.Dir, Text: fmt.Sprintf(
-				"its external tests have %d lines of other packages compiled again, at most %d: move them to %s/integration",
-				lines, recompiledLinesMax, pkg.Dir)})
+				"its external tests have %d lines of other packages compiled again, at most %d: move them to grid/integration or internal/integration",
+				lines, recompiledLinesMax)})
 		}
 	}
 	return found

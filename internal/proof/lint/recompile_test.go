@@ -19,7 +19,7 @@ func TestCompileOnce(t *testing.T) {
 	}
 	const small = 10
 	inPackage, external := source("low", small), source("low_test", small, "top")
-	tooMany := fmt.Sprintf("its external tests have %d lines of other packages compiled again, at most %d: move them to low/integration",
+	tooMany := fmt.Sprintf("its external tests have %d lines of other packages compiled again, at most %d: move them to grid/integration or internal/integration",
 		recompiledLinesMax+1, recompiledLinesMax)
 	for _, c := range []struct {
 		name  string

@@ -234,7 +234,7 @@ func upgrades() []Suite {
 		{
 			Name: "zones", About: "lose each zone of a secured grid in turn, for every split of 3 to 7 members over three zones or more",
 			Kind: Long, Cores: OneCore, Usual: 5 * minute,
-			steps: runs(test("./internal/status/scale", "^TestASecuredGridOutlastsAnyZone$", uncached+"-zones.all $(ARGS)")),
+			steps: runs(test("./internal/integration", "^TestASecuredGridOutlastsAnyZone$", uncached+"-zones.all $(ARGS)")),
 		},
 		{
 			Name: "standby", About: "a process of a secured grid leaves, waits, restarts and joins again",
