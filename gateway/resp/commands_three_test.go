@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -103,6 +104,14 @@ func startThreePorts(t testing.TB, early func(address string)) (handlers []*Comm
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var grids []*grid.Grid
+	t.Cleanup(func() {
+		// Each member waits until its departure is announced, so they close concurrently.
+		var wg sync.WaitGroup
+		for _, g := range grids {
+			wg.Go(func() { _ = g.Close() })
+		}
+		wg.Wait()
+	})
 	for i := range members {
 		gossip := ports[members+i]
 		g, err := grid.Open(ctx, grid.Config{
@@ -113,10 +122,10 @@ func startThreePorts(t testing.TB, early func(address string)) (handlers []*Comm
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = g.Close() })
+		grids = append(grids, g)
 		h, address := startCommands(t, CommandsConfig{Grid: g})
-		handlers = append(handlers, h)
-		if grids, addresses = append(grids, g), append(addresses, address); i == 0 {
+		handlers, addresses = append(handlers, h), append(addresses, address)
+		if i == 0 {
 			early(address)
 		}
 	}

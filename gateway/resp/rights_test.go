@@ -94,7 +94,8 @@ func undoSubscription(spec *Spec) string {
 
 // Every command has a row, and every kind of user gets the answer that the row says.
 func TestSweepOfCommands(t *testing.T) {
-	g, connect := closedDoor(t)
+	// Without an address, each SENTINEL command would wait for a master until its timeout.
+	g, connect := securedPort(t, grid.Config{RESP: "127.0.0.1:7379"})
 	h, tally := NewCommands(CommandsConfig{Grid: g}), accesstest.Tally(t)
 	for spec, a := range h.actions {
 		if a.need.right == 0 || spec.Flags&Write != 0 && a.need.right < access.Take {
