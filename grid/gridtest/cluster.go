@@ -98,7 +98,7 @@ func (c *Cluster) end() {
 			_ = g.Close()
 		}
 	}
-	time.Sleep(5 * time.Second)
+	awaitGossip()
 }
 
 // Name returns the name of a member.
