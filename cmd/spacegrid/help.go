@@ -42,3 +42,38 @@ func groupCommands(root *cobra.Command) {
 		}
 	}
 }
+
+// addHelpAll gives the help command the hidden flag --all, which prints the help of every command below a line
+// "# COMMAND". With it, internal/proof/surface lists the command lines without starting a process for each.
+func addHelpAll(root *cobra.Command) {
+	commands := root.Commands()
+	help := commands[slices.IndexFunc(commands, func(c *cobra.Command) bool { return c.Name() == "help" })]
+	all := help.Flags().Bool("all", false, "print the help of every command")
+	help.Flags().Lookup("all").Hidden = true
+	helpOne := help.Run
+	help.RunE = func(c *cobra.Command, args []string) error {
+		if *all {
+			return helpTree(root)
+		}
+		helpOne(c, args)
+		return nil
+	}
+}
+
+// helpTree prints the help of c, and of the commands that it lists.
+func helpTree(c *cobra.Command) error {
+	c.Println("#", c.CommandPath())
+	c.InitDefaultHelpFlag()
+	if err := c.Help(); err != nil {
+		return err
+	}
+	for _, sub := range c.Commands() {
+		if !sub.IsAvailableCommand() && sub.Name() != "help" {
+			continue
+		}
+		if err := helpTree(sub); err != nil {
+			return err
+		}
+	}
+	return nil
+}

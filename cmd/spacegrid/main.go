@@ -90,5 +90,6 @@ Try it:
 	root.AddCommand(a.newCommand(), a.deleteCommand())
 	cli.ExplainArgs(root)
 	groupCommands(root)
+	addHelpAll(root)
 	return root
 }

@@ -16,50 +16,44 @@ var (
 
 // commands lists command lines and flags as the program's own help has them.
 func commands(t *testing.T) []string {
-	program := binarytest.Path(t)
+	out, err := exec.CommandContext(t.Context(), binarytest.Path(t), "help", "--all").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
 	var items []string
-	todo := [][]string{nil}
-	for len(todo) > 0 {
-		command := todo[0]
-		todo = todo[1:]
-		out, err := exec.CommandContext(t.Context(), program, append(command, "--help")...).Output()
-		if err != nil {
-			t.Fatalf("%q: %v", command, err)
-		}
-		name := strings.Join(append([]string{"spacegrid"}, command...), " ")
-		part := ""
-		for line := range strings.SplitSeq(string(out), "\n") {
-			if line != "" && line[0] != ' ' {
-				if strings.HasSuffix(line, ":") { // the titles of groups of commands do not
-					part = line
-				}
-				continue
+	var name, part string
+	for line := range strings.SplitSeq(string(out), "\n") {
+		words := strings.Fields(line)
+		switch {
+		case len(words) == 0:
+		case strings.HasPrefix(line, "# spacegrid"):
+			name, part = strings.Join(words[1:], " "), ""
+		case line[0] != ' ':
+			if strings.HasSuffix(line, ":") { // the titles of groups of commands do not
+				part = line
 			}
-			words := strings.Fields(line)
-			switch {
-			case len(words) == 0:
-			case part == "Usage:":
-				items = append(items, strings.Join(words, " "))
-			case part == "Available Commands:":
-				todo = append(todo, append(command[:len(command):len(command)], words[0]))
-			case part == "Flags:":
-				m := flagLine.FindStringSubmatch(line)
-				if len(m) == 0 || m[2] == "help" {
-					continue
-				}
-				item := name + " --" + m[2]
-				if m[1] != "" {
-					item += " -" + m[1]
-				}
-				if m[3] != "" {
-					item += " " + m[3]
-				}
-				if d := flagDefault.FindStringSubmatch(m[4]); d != nil {
-					item += " = " + d[1]
-				}
-				items = append(items, item)
+		case part == "Usage:":
+			items = append(items, strings.Join(words, " "))
+		case part == "Flags:":
+			if m := flagLine.FindStringSubmatch(line); len(m) > 0 && m[2] != "help" {
+				items = append(items, name+flagItem(m))
 			}
 		}
 	}
 	return items
+}
+
+// flagItem describes a flag, given the submatches of flagLine.
+func flagItem(m []string) string {
+	item := " --" + m[2]
+	if m[1] != "" {
+		item += " -" + m[1]
+	}
+	if m[3] != "" {
+		item += " " + m[3]
+	}
+	if d := flagDefault.FindStringSubmatch(m[4]); d != nil {
+		item += " = " + d[1]
+	}
+	return item
 }
