@@ -30,7 +30,7 @@ func scriptNeed(ts *testscript.TestScript, neg bool, args []string) {
 
 // A script names each program before it runs it. Otherwise it would fail only on machines without that program.
 func TestScriptsNameTheirPrograms(t *testing.T) {
-	scripts, err := filepath.Glob("testdata/script/*.txtar")
+	scripts, err := filepath.Glob("testdata/*/*.txtar")
 	if err != nil || len(scripts) == 0 {
 		t.Fatalf("found %d scripts, want some: %v", len(scripts), err)
 	}
