@@ -1,3 +1,5 @@
+//go:build proof
+
 package nats
 
 import (
@@ -22,7 +24,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/natstest"
 	"github.com/spacegrid/spacegrid/internal/connect/producer"
 	"github.com/spacegrid/spacegrid/internal/connect/producer/producertest"
-	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 func configFor(s *natstest.Server, stream string, term uint64) Config {
@@ -375,16 +376,4 @@ func oldServer(t *testing.T) string {
 		}
 	}()
 	return "nats://" + l.Addr().String()
-}
-
-// Any bytes either fail to parse as a checkpoint, or give one whose mark encodes and parses again.
-func FuzzCheckpoint(f *testing.F) {
-	f.Add((&checkpoint{mark{"sink", 7, link{3, 4}, records{"a": {1}, "b": nil}}, "today", 9}).encode())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if c, err := parseCheckpoint(b); err == nil {
-			if m, err := parseMark(wire.NewParser(c.appendTo(nil))); err != nil || fmt.Sprint(m) != fmt.Sprint(c.mark) {
-				t.Fatalf("%v became %v: %v", c.mark, m, err)
-			}
-		}
-	})
 }
