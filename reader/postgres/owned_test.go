@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +21,7 @@ import (
 // owned is a table t in a database of its own. Its space, its reader and its sink have one name.
 type owned struct {
 	*shop
-	name, dsnFile string
+	name string
 }
 
 // ownedCase is a table that the grid owns, and what is done to it.
@@ -71,8 +69,8 @@ func TestOwnedTablesConverge(t *testing.T) {
 
 func newOwned(t *testing.T, g *grid.Grid, c *ownedCase) *owned {
 	t.Helper()
-	o := &owned{shop: &shop{T: t, g: g, dsn: postgres.Shared.Server(t).NewDatabase(t)}, name: c.name, dsnFile: filepath.Join(t.TempDir(), "dsn")}
-	o.must(os.WriteFile(o.dsnFile, []byte(o.dsn), 0o600))
+	o := &owned{shop: shopOn(t, postgres.Shared.Server(t).NewDatabase(t)), name: c.name}
+	o.g = g
 	o.sql(c.schema)
 	o.must(g.AddReader(o.bounded(), o.name, sinkkinds.Postgres, o.settings(c.settings)))
 	o.wait()

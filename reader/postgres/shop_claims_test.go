@@ -11,8 +11,9 @@ import (
 
 // A table that a reader writes cannot be added to another one, until that reader is removed.
 func TestRemovingAReaderReleasesItsTables(t *testing.T) {
-	const settings = "dsn: env:SHOP_DSN\ntables: [{table: notes, space: again, owner: grid}]"
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE notes (id int PRIMARY KEY, text text)")
+	settings := "dsn: " + s.from() + "\ntables: [{table: notes, space: again, owner: grid}]"
 	s.read("{table: notes, owner: grid}")
 	err := s.g.AddReader(s.bounded(), "second", sinkkinds.Postgres, settings)
 	if s.mentions(fmt.Sprint(err), `table public.notes belongs to the sink or reader "shop"`); !errors.Is(err, grid.ErrInvalid) {

@@ -171,6 +171,7 @@ func comparedSchema() string {
 
 // Filters, orders and extremes agree with PostgreSQL, or are refused with the name of the type.
 func TestTypesCompareAsInSQL(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "SET timezone = UTC;"+comparedSchema())
 	s.read("{table: typed}, {table: indexed}")
 	conn, err := pgx.Connect(s.Context(), s.dsn)
@@ -368,6 +369,7 @@ func (o *typeOracle) extreme(what string, column grid.Column, direction string) 
 
 // A document without an exact value is held as text. Filters, orders and aggregates still find its parts, with an index too.
 func TestPartsOfDocumentsCompareAsInSQL(t *testing.T) {
+	t.Parallel()
 	deep := strings.Repeat("[", 20) + strings.Repeat("]", 20)
 	s := newShop(t, `CREATE TABLE typed (id int PRIMARY KEY, doc jsonb); INSERT INTO typed VALUES
 		(1, '{"n": 2, "tags": ["a"]}'), (2, '{"n": 1, "share": 0.33333333333333333333, "tags": ["b"]}'), (3, '{"deep": `+deep+`, "n": 3}'),
@@ -410,6 +412,7 @@ func (s *shop) wantParcels(route string, got []parcel, err error, want ...int64)
 // Null is the greatest value in a view, among a transaction's own writes, and for the validation of its query. An entry
 // that lacks the field sorts as the null that its row has.
 func TestNullsAreLastOnEveryRoute(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, parcelTable)
 	s.read("{table: parcels, owner: grid}")
 	parcels, heaviest := spaceOf[parcel](s, "parcels"), grid.QueryOptions{OrderBy: "-weight", Limit: 2}
@@ -444,6 +447,7 @@ func TestNullsAreLastOnEveryRoute(t *testing.T) {
 // A column whose type has no room in the definition is not compared as it is stored, and a table that is too wide to be
 // declared raises a warning.
 func TestTypesBeyondTheLimits(t *testing.T) {
+	t.Parallel()
 	columns := func(n int) (list string) {
 		for i := range n {
 			list += fmt.Sprintf(", c%d interval", i)

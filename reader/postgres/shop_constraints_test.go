@@ -20,8 +20,8 @@ const salesSchema = `CREATE TABLE buyers (id int PRIMARY KEY, email varchar(9) N
 	CREATE TABLE sales (id int, no int, buyer int REFERENCES buyers ON DELETE CASCADE, qty int CHECK (qty > 0), PRIMARY KEY (id, no));
 	INSERT INTO buyers VALUES (1, 'ann'), (2, 'bob'); INSERT INTO sales VALUES (1, 1, 1, 1);`
 
-// salesSettings has a verb for further settings of both tables.
-const salesSettings = "dsn: env:SHOP_DSN\ntables: [{table: buyers, owner: grid%s}, {table: sales, owner: grid%[1]s}]"
+// salesSettings has verbs for the source of the connection string, and for further settings of both tables.
+const salesSettings = "dsn: %s\ntables: [{table: buyers, owner: grid%s}, {table: sales, owner: grid%[2]s}]"
 
 // refusedBy writes an entry, or deletes it if there is no value. It requires an error that names a constraint, or none for "".
 func (s *shop) refusedBy(constraint, name, key, value string) {
@@ -67,8 +67,9 @@ func (s *shop) definition(name string) space.Definition {
 
 // Constraints are opt-in, follow migrations by the end of a wait, and end with the setting or the reader.
 func TestConstraintsFollowTheReader(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, salesSchema)
-	off, on := fmt.Sprintf(salesSettings, ""), fmt.Sprintf(salesSettings, ", constraints: true")
+	off, on := fmt.Sprintf(salesSettings, s.from(), ""), fmt.Sprintf(salesSettings, s.from(), ", constraints: true")
 	notes, err := s.g.CheckReader(s.bounded(), "shop", sinkkinds.Postgres, off)
 	s.must(err)
 	s.mentions(strings.Join(notes, "\n"), "could check (buyers_email_key)", "could check (sales_buyer_fkey, sales_qty_check)", "set constraints: true")
@@ -127,6 +128,7 @@ func TestConstraintsFollowTheReader(t *testing.T) {
 
 // What the grid cannot check exactly is left to the database, and the plan and the status say why.
 func TestConstraintsLeftToTheDatabase(t *testing.T) {
+	t.Parallel()
 	var many strings.Builder
 	for i := range 40 {
 		fmt.Fprintf(&many, ", CONSTRAINT long%02d CHECK (a <> '%s')", i, strings.Repeat("x", 100+i))
@@ -148,7 +150,7 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 	CREATE TABLE part (id int PRIMARY KEY, a int UNIQUE CHECK (a > 0)); ALTER TABLE c ADD CONSTRAINT to_part FOREIGN KEY (a) REFERENCES part;
 	CREATE TABLE leased (id int PRIMARY KEY, a int UNIQUE);
 	CREATE TABLE wide (id int PRIMARY KEY, a text NOT NULL`+many.String()+`)`)
-	plan, err := sinkkinds.PlanReader(s.bounded(), "env:SHOP_DSN", []string{"p", "c", "fired", "part", "leased", "wide"}, source.OwnerGrid)
+	plan, err := sinkkinds.PlanReader(s.bounded(), s.from(), []string{"p", "c", "fired", "part", "leased", "wide"}, source.OwnerGrid)
 	s.must(err)
 	_, err = s.g.CreateSpace(s.bounded(), space.Definition{Name: "leased", Shape: space.ShapeFields, Lease: patience})
 	s.must(err)
@@ -176,6 +178,7 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 // What the grid accepts at its commit reaches tables whose foreign keys are not deferrable, also if no order of statements would
 // do. The database may have removed the children of a cascade before the sink does.
 func TestConstraintsReachTheTables(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE p (id int PRIMARY KEY, code int UNIQUE);
 		CREATE TABLE c (id int PRIMARY KEY, keeps int REFERENCES p ON DELETE RESTRICT, code int REFERENCES p (code),
 			falls int REFERENCES p ON DELETE CASCADE, loses int REFERENCES p ON DELETE SET NULL);

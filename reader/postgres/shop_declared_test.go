@@ -60,6 +60,7 @@ func TestDeclaredReader(t *testing.T) {
 // A space that is in use answers "loading" to the first request after its reader is declared, although its partitions learn of
 // that after the control state. A write waits for them even without the declaration's own wait.
 func TestSpaceIsLoadingAsSoonAsItIsDeclared(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE unused ()")
 	w := &apply.Watcher{Path: filepath.Join(t.TempDir(), "grid.yaml"), Grid: s.g, Log: slog.New(slog.DiscardHandler)}
 	for i := range 40 {
@@ -70,7 +71,7 @@ func TestSpaceIsLoadingAsSoonAsItIsDeclared(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%2 == 0 {
-			s.must(os.WriteFile(w.Path, fmt.Appendf(nil, "readers:\n  %s:\n    config: {dsn: 'env:SHOP_DSN', tables: [{table: %[1]s}]}\n", name), 0o600))
+			s.must(os.WriteFile(w.Path, fmt.Appendf(nil, "readers:\n  %s:\n    config: {dsn: '%s', tables: [{table: %[1]s}]}\n", name, s.from()), 0o600))
 			w.Declare(s.bounded())
 			_, err = notes.Read(s.bounded(), i)
 		} else {
@@ -87,8 +88,9 @@ func TestSpaceIsLoadingAsSoonAsItIsDeclared(t *testing.T) {
 
 // An empty space gets the types and indexes of its table without a note, and its program goes on working.
 func TestEmptySpaceGetsItsTablesDefinition(t *testing.T) {
-	const settings = "dsn: env:SHOP_DSN\ntables: [{table: notes, owner: grid}]"
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE notes (id int PRIMARY KEY, text text, at timestamptz, account uuid); CREATE INDEX ON notes (text)")
+	settings := "dsn: " + s.from() + "\ntables: [{table: notes, owner: grid}]"
 	notes := spaceOf[note](s, "notes")
 	if said, err := s.g.CheckReader(s.bounded(), "shop", sinkkinds.Postgres, settings); err != nil || len(said) > 0 {
 		t.Errorf("%q, %v", said, err)

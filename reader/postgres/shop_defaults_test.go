@@ -9,6 +9,7 @@ import (
 
 // A Go field with omitempty gets its column's default, and can still be set to zero. One without a default becomes NULL.
 func TestClearingAFieldWithADefault(t *testing.T) {
+	t.Parallel()
 	type account struct {
 		ID      int64  `grid:"id,key"`
 		Credits int64  `grid:"credits,omitempty"`

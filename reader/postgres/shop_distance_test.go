@@ -25,20 +25,20 @@ func TestReaderStartsInFewRoundTrips(t *testing.T) {
 	for _, partitions := range []int{4, 64} {
 		t.Run(fmt.Sprint("partitions=", partitions), func(t *testing.T) {
 			server := postgres.Shared.Server(t)
-			s := &shop{T: t, dsn: server.NewDatabase(t)}
+			s := shopOn(t, server.NewDatabase(t))
 			var items []string
 			for i := range tables {
 				s.sql(fmt.Sprintf("CREATE TABLE t%[1]d (id int PRIMARY KEY, name text, price numeric(8,2)); INSERT INTO t%[1]d VALUES (1)", i))
 				items = append(items, fmt.Sprintf("{table: t%d, owner: grid}", i))
 			}
 			link := newDistantLink(s, server.Address())
-			t.Setenv("SHOP_DSN", fmt.Sprintf("%s host=127.0.0.1 port=%d", s.dsn, link.port))
+			s.connectTo(fmt.Sprintf("%s host=127.0.0.1 port=%d", s.dsn, link.port))
 			var err error
 			s.g, err = grid.Open(t.Context(), grid.Config{Partitions: partitions, Sinks: sinkkinds.All(""), Readers: sinkkinds.Readers()})
 			s.must(err)
 			defer s.g.Close()
 			began := time.Now()
-			s.must(s.g.AddReader(s.bounded(), "shop", sinkkinds.Postgres, "dsn: env:SHOP_DSN\ntables: ["+strings.Join(items, ", ")+"]"))
+			s.must(s.g.AddReader(s.bounded(), "shop", sinkkinds.Postgres, "dsn: "+s.from()+"\ntables: ["+strings.Join(items, ", ")+"]"))
 			added := time.Since(began)
 			s.must(s.g.WaitReader(t.Context(), "shop"))
 			trips[partitions] = link.trips.Load()

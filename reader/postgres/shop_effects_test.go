@@ -53,6 +53,7 @@ func (s *shop) wantEntries(name, want string) {
 
 // A row that a transaction moves away from a parent which it replaces, and back, keeps its own children.
 func TestIntermediateWritesAvoidACascade(t *testing.T) {
+	t.Parallel()
 	for _, action := range []string{"CASCADE", "SET NULL"} {
 		t.Run(action, func(t *testing.T) {
 			s := newShop(t, ordersOf(action))
@@ -66,6 +67,7 @@ func TestIntermediateWritesAvoidACascade(t *testing.T) {
 
 // Triggers see every write of a transaction. If the table refuses one of them, or they are too large, it gets the net effect.
 func TestTriggersSeeIntermediateWrites(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n < 10), note text); INSERT INTO t VALUES (1, 0, repeat('x', 9000));
 		CREATE TABLE log (at serial, what text);
 		CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO log (what) VALUES (concat(left(TG_OP, 1), NEW.n)); RETURN NULL; END $$;
@@ -93,6 +95,7 @@ func TestTriggersSeeIntermediateWrites(t *testing.T) {
 
 // A reference that a delete has set to NULL, and that the transaction sets again, is not lost in silence.
 func TestReferenceThatIsSetAgainAfterItsParent(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, ordersOf("SET NULL"))
 	s.read(customersAndOrders)
 	s.commit("customers 1", "customers 1 {}", `orders 1 {"id":1,"customer":1}`)
@@ -103,6 +106,7 @@ func TestReferenceThatIsSetAgainAfterItsParent(t *testing.T) {
 // A child that is written again as it was, after its parent was replaced, is not lost to that cascade in silence. Such a write
 // before the delete is no conflict, and neither is the renewal of a lease.
 func TestRepeatedWriteAfterACascade(t *testing.T) {
+	t.Parallel()
 	const order = `orders 1 {"id":1,"customer":1}`
 	for action, c := range map[string]struct{ reason, cascaded string }{
 		"CASCADE":  {"the row is not in the table", "(2,2)"},
@@ -135,6 +139,7 @@ func TestRepeatedWriteAfterACascade(t *testing.T) {
 // Entries follow what the sink's deletes do to their rows: also through a table without a space, along a chain in one table, and
 // if they got their parent in the same batch. Then nothing of it stays in the database.
 func TestEntriesFollowCascades(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (1), (2), (3);
 		CREATE TABLE between_ (id int PRIMARY KEY, a int REFERENCES a ON DELETE CASCADE); INSERT INTO between_ VALUES (1, 1), (2, 2), (3, 3);
 		CREATE TABLE b (id int PRIMARY KEY, via int REFERENCES between_ ON DELETE CASCADE, up int REFERENCES b ON DELETE CASCADE);
@@ -158,6 +163,7 @@ func TestEntriesFollowCascades(t *testing.T) {
 
 // An entry that a claim hides follows a cascade after the claim, and the reader reports it until then.
 func TestClaimedEntryFollowsACascadeLater(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, ordersOf("SET NULL"))
 	s.read(customersAndOrders)
 	claim, err := s.g.Claim(s.bounded(), "orders", 1, grid.ClaimOptions{Lease: patience})
@@ -170,6 +176,7 @@ func TestClaimedEntryFollowsACascadeLater(t *testing.T) {
 
 // A field without a column is reported until the entry loses it or the row gets it.
 func TestFieldWithoutAColumnIsADifference(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, n int)")
 	s.read("{table: t, owner: grid}")
 	s.commit(`t 1 {"id":1,"n":1,"size":3}`)
@@ -186,6 +193,7 @@ func TestFieldWithoutAColumnIsADifference(t *testing.T) {
 
 // A new row that a policy hides is not taken for one that a cascade has removed, but one that is removed is still noticed.
 func TestHiddenRowBesideADelete(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE other (id int PRIMARY KEY); CREATE TABLE owner (id int PRIMARY KEY);
 		CREATE TABLE t (id int PRIMARY KEY, parent int REFERENCES t ON DELETE SET NULL, owner int REFERENCES owner ON DELETE CASCADE);
 		ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (true); CREATE POLICY h ON t AS RESTRICTIVE FOR SELECT USING (id > 9)`)
@@ -202,6 +210,7 @@ func TestHiddenRowBesideADelete(t *testing.T) {
 
 // The delete of a row that a policy hides from SELECT is a dead letter. That of a row which is gone is not.
 func TestDeleteOfARowThatSelectCannotSee(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"int", "numeric"} {
 		t.Run(key, func(t *testing.T) {
 			s := newShop(t, "CREATE TABLE t (id "+key+" PRIMARY KEY, secret bool NOT NULL)")
@@ -222,6 +231,7 @@ func TestDeleteOfARowThatSelectCannotSee(t *testing.T) {
 
 // No write that rests on the absence of its entry overwrites a row, unless its transaction has deleted the key first.
 func TestWritesThatRestOnAnAbsentEntry(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, n int)")
 	s.read("{table: t, owner: grid}")
 	s.sql("INSERT INTO t SELECT generate_series(1, 4), 500")
@@ -246,6 +256,7 @@ func TestWritesThatRestOnAnAbsentEntry(t *testing.T) {
 
 // A transaction sees the defaults and the kept values in its own writes.
 func TestOwnWritesHaveTheirDefaults(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, credits int NOT NULL DEFAULT 100); INSERT INTO t VALUES (1, 7), (2, 7)")
 	s.read("{table: t, owner: grid}")
 	empty, err := grid.Marshal(map[string]bool{})
@@ -265,6 +276,7 @@ func TestOwnWritesHaveTheirDefaults(t *testing.T) {
 
 // A write that leaves out a column which a trigger sets keeps its value, also if the entry was not in memory.
 func TestTriggeredColumnOfAnUnloadedRow(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (id int PRIMARY KEY, n int, changes int); INSERT INTO t VALUES (1, 0, 7);
 		CREATE FUNCTION count_changes() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.changes := NEW.changes + 1; RETURN NEW; END $$;
 		CREATE TRIGGER count_changes BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION count_changes()`)
@@ -278,6 +290,7 @@ func TestTriggeredColumnOfAnUnloadedRow(t *testing.T) {
 
 // A resync does not put the entries' old values back into a column that was rewritten, and holds a write that rests on them.
 func TestResyncDuringAMigration(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, price int, qty int); INSERT INTO t VALUES (1, 1200, 1), (2, 1200, 1)")
 	s.read("{table: t, owner: grid}")
 	s.inOneBatch(func() {

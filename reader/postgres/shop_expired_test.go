@@ -12,6 +12,7 @@ import (
 
 // The defaults of a new entry never replace other values in a row that has no entry.
 func TestDefaultsSpareARowWithoutAnEntry(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, credits int NOT NULL DEFAULT 100, note text)")
 	s.read("{table: t, owner: grid}")
 	o := &owned{shop: s, name: "t"}
@@ -37,6 +38,7 @@ func TestDefaultsSpareARowWithoutAnEntry(t *testing.T) {
 
 // In a transaction, an addition to a field that a write has left out starts from the default, or from the stored value.
 func TestAdditionAfterAWriteInATransaction(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, credits int NOT NULL DEFAULT 100, text text); INSERT INTO t VALUES (1, 500), (2, 500)")
 	s.read("{table: t, owner: grid}")
 	notes := spaceOf[note](s, "t")

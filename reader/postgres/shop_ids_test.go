@@ -21,6 +21,7 @@ import (
 
 // Writes without a key take ids from the table's sequence, so they never collide with SQL inserts.
 func TestWritesWithoutKeys(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"serial", "bigint GENERATED ALWAYS AS IDENTITY", "int DEFAULT nextval('common')"} {
 		t.Run(key, func(t *testing.T) {
 			s := newShop(t, "CREATE SEQUENCE common; CREATE TABLE orders (id "+key+" PRIMARY KEY, via text); INSERT INTO orders (via) VALUES ('sql')")
@@ -45,6 +46,7 @@ func TestWritesWithoutKeys(t *testing.T) {
 
 // A drawn id never replaces a row or an entry, and a table without a sequence says so.
 func TestIDsThatCannotBeUsed(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE orders (id serial PRIMARY KEY, via text); INSERT INTO orders VALUES (1, 'explicit'); CREATE TABLE plain (id int PRIMARY KEY)")
 	s.read("{table: orders, owner: grid}, {table: plain, owner: grid}")
 	_, answer := s.http("POST", "orders/entries", `{"via":"drawn"}`)
@@ -61,6 +63,7 @@ func TestIDsThatCannotBeUsed(t *testing.T) {
 
 // A transaction or a handler draws ids for an order and its lines, while others do the same.
 func TestIDsInTransactions(t *testing.T) {
+	t.Parallel()
 	type line struct {
 		ID    int64 `grid:"id,key"`
 		Order int64 `grid:"parent"`
@@ -129,6 +132,7 @@ func TestIDsFallIntoTheGroupOfTheirTransaction(t *testing.T) {
 // A reserve outlasts a crash of the database, which does not give its ids out again. Its end raises an alarm, and every
 // port names the database.
 func TestIDsAndAnOutage(t *testing.T) {
+	t.Parallel()
 	own := postgrestest.Shared{Settings: []string{"synchronous_commit = off", "wal_writer_delay = 10s"}}
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server := own.Server(t)

@@ -8,6 +8,7 @@ import (
 
 // An insert does not overwrite a row that the grid has no entry for. A plain write does.
 func TestInsertOverARowWithoutAnEntry(t *testing.T) {
+	t.Parallel()
 	type item struct {
 		ID int64 `grid:"id,key"`
 		N  int64 `grid:"n"`

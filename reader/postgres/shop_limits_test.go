@@ -25,8 +25,9 @@ type item struct {
 
 // With enforce, which a plan proposes, the grid refuses what the table would refuse, at every port.
 func TestColumnLimits(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, itemsSchema)
-	plan, err := sinkkinds.PlanReader(s.bounded(), "env:SHOP_DSN", []string{"items"}, source.OwnerGrid)
+	plan, err := sinkkinds.PlanReader(s.bounded(), s.from(), []string{"items"}, source.OwnerGrid)
 	s.must(err)
 	s.add(strings.Replace(plan, "    constraints: true\n", "", 1))
 	for value, want := range map[string]string{
@@ -64,6 +65,7 @@ func TestColumnLimits(t *testing.T) {
 
 // Limits are opt-in, follow the table, and end with their reader.
 func TestColumnLimitsFollowTheReader(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, itemsSchema)
 	write := func(name string, want int) {
 		t.Helper()

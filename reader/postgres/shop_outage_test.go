@@ -32,6 +32,7 @@ func (s *shop) sink() grid.SinkStatus {
 // While its database is down, a required sink neither counts nor keeps nor holds back the writes to other spaces.
 // Its own are held back at the limit, and all arrive without a resync.
 func TestOutageConcernsOnlyTheSinksSpaces(t *testing.T) {
+	t.Parallel()
 	const limit, size = 512 << 10, 4 << 10
 	var own postgrestest.Shared
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
@@ -90,6 +91,7 @@ func (s *shop) endSessions() {
 
 // A database that has ended the sessions, and takes new ones, fails no look-up.
 func TestLookUpAfterLostConnections(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE notes (id int PRIMARY KEY, text text); INSERT INTO notes SELECT generate_series(1, 9), 'x'; CREATE TABLE others AS TABLE notes; ALTER TABLE others ADD PRIMARY KEY (id)")
 	s.read("{table: notes, owner: grid, load: on-miss}, {table: others, load: on-miss}")
 	for id := 1; id <= 3; id++ {
@@ -106,6 +108,7 @@ func TestLookUpAfterLostConnections(t *testing.T) {
 // While the database is away, the host cannot tell what migrations and cascades have done. A wait for the reader then ends with
 // a difference, also after a restart of the grid.
 func TestWaitDuringAnOutage(t *testing.T) {
+	t.Parallel()
 	var own postgrestest.Shared
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server, config := own.Server(t), grid.Config{Dir: t.TempDir()}

@@ -14,9 +14,9 @@ import (
 
 // A restart keeps the reserve of ids. A restore discards it, because the grid that was backed up has gone on using it.
 func TestRestoreDiscardsTheReserve(t *testing.T) {
+	t.Parallel()
 	const reserve = 1000
-	s := &shop{T: t, dsn: postgres.Shared.Server(t).NewDatabase(t)}
-	t.Setenv("SHOP_DSN", s.dsn)
+	s := shopOn(t, postgres.Shared.Server(t).NewDatabase(t))
 	s.sql("CREATE TABLE notes (id serial PRIMARY KEY, text text)")
 	run := func(dir string, use func()) {
 		c := grid.Config{Dir: dir}

@@ -28,12 +28,12 @@ func (s *shop) reader() grid.ReaderStatus {
 // With default settings, orders without a key succeed while the database is stopped and the reserve's leader is lost,
 // and all arrive later.
 func TestOrdersDuringAnOutage(t *testing.T) {
+	t.Parallel()
 	const writers = 50
 	var own postgrestest.Shared
 	t.Cleanup(func() { _ = own.Close() }) // the server may be stopped
 	server := own.Server(t)
-	s := &shop{T: t, dsn: server.NewDatabase(t)}
-	t.Setenv("SHOP_DSN", s.dsn)
+	s := shopOn(t, server.NewDatabase(t))
 	s.sql("CREATE TABLE notes (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, text text)")
 	c := gridtest.New(t, 3, configureOwned, groupstest.PerMember)
 	s.g = c.Dial()
@@ -81,6 +81,7 @@ func keyOfFirstPartition(g *grid.Grid) string {
 
 // A reserve takes at most 1 % of what its sequence and its key have left, and nothing of a sequence that repeats.
 func TestSizeOfAReserve(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE small (id smallserial PRIMARY KEY);
 		CREATE SEQUENCE wide; CREATE TABLE narrow (id smallint DEFAULT nextval('wide') PRIMARY KEY);
 		CREATE TABLE late (id serial PRIMARY KEY); SELECT setval('late_id_seq', 2147483647 - 10100, false);
@@ -106,6 +107,7 @@ func TestSizeOfAReserve(t *testing.T) {
 
 // A reserve is discarded if its sequence is set back or rows get its ids, and no id is given twice.
 func TestReserveFollowsItsSequence(t *testing.T) {
+	t.Parallel()
 	for name, sql := range map[string]string{
 		"set back": "SELECT setval('notes_id_seq', 5); INSERT INTO notes (text) SELECT 'sql' FROM generate_series(1, 10); DELETE FROM notes",
 		"imported": "INSERT INTO notes SELECT generate_series(200, 3000); SELECT setval('notes_id_seq', 3000)",
@@ -126,6 +128,7 @@ func TestReserveFollowsItsSequence(t *testing.T) {
 
 // A write without a key says how to repair a sequence that is behind the rows, and that works.
 func TestSequenceBehindTheRows(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE notes (id serial PRIMARY KEY, text text); INSERT INTO notes SELECT generate_series(1, 500)")
 	s.read("{table: notes, owner: grid}")
 	_, answer := s.http("POST", "notes/entries", `{"text":"drawn"}`)

@@ -106,7 +106,7 @@ func (s *shop) writeExisting(ordered bool, others ...string) {
 	}
 	s.must(s.g.AddSink(s.bounded(), grid.SinkDefinition{
 		Name: "shop", Kind: sinkkinds.Postgres, Spaces: tables, Required: true,
-		Config: fmt.Sprintf("{dsn: 'env:SHOP_DSN', ordered: %t, mappings: [%s]}", ordered, strings.Join(mappings, ", ")),
+		Config: fmt.Sprintf("{dsn: '%s', ordered: %t, mappings: [%s]}", s.from(), ordered, strings.Join(mappings, ", ")),
 	}))
 	s.must(s.g.FlushSink(s.bounded(), "shop"))
 }
@@ -116,7 +116,7 @@ func (s *shop) useRole(grants string) {
 	s.Helper()
 	role := s.sql("SELECT current_database()")
 	s.sql(fmt.Sprintf("CREATE ROLE %[1]s LOGIN; GRANT CREATE ON DATABASE %[1]s TO %[1]s; %s", role, fmt.Sprintf(grants, role)))
-	s.Setenv("SHOP_DSN", s.dsn+" user="+role)
+	s.connectTo(s.dsn + " user=" + role)
 }
 
 func inBothModes(t *testing.T, test func(t *testing.T, ordered bool)) {
@@ -127,6 +127,7 @@ func inBothModes(t *testing.T, test func(t *testing.T, ordered bool)) {
 
 // An entry never writes or deletes the row of another key that the table takes for the same.
 func TestKeysThatCompareEqualKeepTheirRows(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("n", 63)
 	for _, c := range []struct{ column, own, other string }{
 		{"text COLLATE nocase", "ann@x", "Ann@x"}, {"email", "ann@x", "Ann@x"}, {"bpchar", "ann", "ann_"}, {"name", long, long + "n"}, {"numeric", "1.5", "1.50"},
@@ -162,6 +163,7 @@ func TestKeysThatCompareEqualKeepTheirRows(t *testing.T) {
 
 // The same holds for a sink of an existing table.
 func TestCollatedKeysOfASink(t *testing.T) {
+	t.Parallel()
 	inBothModes(t, func(t *testing.T, ordered bool) {
 		s := newShop(t, `CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 			CREATE TABLE t (id text COLLATE nocase PRIMARY KEY, n int); INSERT INTO t VALUES ('ann', 1)`)
@@ -175,6 +177,7 @@ func TestCollatedKeysOfASink(t *testing.T) {
 
 // A new row that a cascade deletes in the same transaction is not taken for one with another spelling of its key.
 func TestCascadeToANewRowWithACollatedKey(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 		CREATE TABLE p (id int PRIMARY KEY); INSERT INTO p VALUES (1);
 		CREATE TABLE t (id text COLLATE nocase PRIMARY KEY, parent int REFERENCES p ON DELETE CASCADE)`)
@@ -186,6 +189,7 @@ func TestCascadeToANewRowWithACollatedKey(t *testing.T) {
 
 // An update or delete that a policy skips is a dead letter, unless the row is as meant. A policy may come at any time.
 func TestWritesThatAPolicySkips(t *testing.T) {
+	t.Parallel()
 	inBothModes(t, func(t *testing.T, ordered bool) {
 		s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, paid bool, n int); INSERT INTO t VALUES (9, true, 0)")
 		s.writeExisting(ordered)
@@ -211,6 +215,7 @@ func TestWritesThatAPolicySkips(t *testing.T) {
 
 // An insert that a trigger skips is not taken for one with a misspelled key.
 func TestSkippedInsertWithADateKey(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (day date PRIMARY KEY);
 		CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
 		CREATE TRIGGER skip BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION skip()`)
@@ -222,6 +227,7 @@ func TestSkippedInsertWithADateKey(t *testing.T) {
 
 // A write that a trigger skips commits, as in SQL, with a warning.
 func TestWritesThatATriggerSkips(t *testing.T) {
+	t.Parallel()
 	inBothModes(t, func(t *testing.T, ordered bool) {
 		s := newShop(t, `CREATE TABLE t (id int PRIMARY KEY, n int);
 			CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -251,6 +257,7 @@ func ordersOf(action string) string {
 
 // A row that a transaction writes before it replaces the parent is not lost to the cascade.
 func TestCascadeToARowOfTheSameTransaction(t *testing.T) {
+	t.Parallel()
 	for _, action := range []string{"CASCADE", "SET NULL"} {
 		t.Run(action, func(t *testing.T) {
 			s := newShop(t, ordersOf(action))
@@ -271,6 +278,7 @@ func TestCascadeToARowOfTheSameTransaction(t *testing.T) {
 
 // Without a reader, a cascade to a row that has an entry gives a warning until the entry is deleted too.
 func TestCascadeToARowWithAnEntry(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, "CREATE TABLE t (id int PRIMARY KEY, up int REFERENCES t ON DELETE CASCADE)")
 	s.writeExisting(true)
 	s.commit("t 1 {}", `t 2 {"up":1}`, "t 3 {}", `t 4 {"up":3}`)
@@ -285,6 +293,7 @@ func TestCascadeToARowWithAnEntry(t *testing.T) {
 
 // Rows that refer to each other are deleted together.
 func TestDeleteOfRowsThatReferToEachOther(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE users (id int PRIMARY KEY, address int); CREATE TABLE addrs (id int PRIMARY KEY, owner int NOT NULL REFERENCES users);
 		INSERT INTO users VALUES (1, 1), (2, 2); INSERT INTO addrs VALUES (1, 1), (2, 2); ALTER TABLE users ADD FOREIGN KEY (address) REFERENCES addrs`)
 	s.read("{table: users, owner: grid}, {table: addrs, owner: grid}")
@@ -295,6 +304,7 @@ func TestDeleteOfRowsThatReferToEachOther(t *testing.T) {
 
 // Deletes by keys that the server has to check leave no locks behind, however many a batch has.
 func TestABatchHoldsFewLocks(t *testing.T) {
+	t.Parallel()
 	const rows = 300
 	s := newShop(t, fmt.Sprintf(`CREATE TABLE t (id int, day date, n int, PRIMARY KEY (id, day)); CREATE TABLE seen (locks bigint);
 		INSERT INTO t SELECT i, '2024-01-01', 0 FROM generate_series(1, %d) i;
@@ -311,6 +321,7 @@ func TestABatchHoldsFewLocks(t *testing.T) {
 
 // The sink needs privileges on the mapped columns only, and a table may have any name.
 func TestColumnGrantsAndShortTableNames(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"w", "t", "r", "grid_keys"} {
 		t.Run(name, func(t *testing.T) {
 			s := newShop(t, "CREATE TABLE "+name+" (id int PRIMARY KEY, n int CHECK (n < 5), secret int, up int REFERENCES "+name+")")
@@ -327,6 +338,7 @@ func TestColumnGrantsAndShortTableNames(t *testing.T) {
 
 // Transactions of one batch do not collide because they share now(), and each is written once.
 func TestHistoryKeyedByTheTransactionsTime(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n < 50)); INSERT INTO t VALUES (1, 0), (2, 0);
 		CREATE TABLE history (id int, at timestamptz, n int, PRIMARY KEY (id, at));
 		CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO history VALUES (NEW.id, now(), NEW.n); RETURN NULL; END $$;
@@ -346,6 +358,7 @@ func TestHistoryKeyedByTheTransactionsTime(t *testing.T) {
 
 // A trigger sees every update, also if it is created on a partition while the sink runs, or on a new partition.
 func TestTriggerOnAPartition(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY LIST (id); CREATE TABLE t1 PARTITION OF t FOR VALUES IN (1);
 		INSERT INTO t VALUES (1, 0); CREATE TABLE seen (n int);
 		CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen VALUES (NEW.n); RETURN NULL; END $$`)
@@ -365,6 +378,7 @@ func TestTriggerOnAPartition(t *testing.T) {
 
 // Writes of a few rows touch only the partitions that have them. The planner locks each one that it does not prune.
 func TestPartitionsArePruned(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE t (id int, day date, n int, PRIMARY KEY (id, day)) PARTITION BY RANGE (day); CREATE TABLE seen (locks bigint);
 		DO $$ BEGIN FOR i IN 1..20 LOOP
 			EXECUTE format('CREATE TABLE part%s PARTITION OF t FOR VALUES FROM (%L) TO (%L)', i, date '2023-12-31' + i, date '2024-01-01' + i);

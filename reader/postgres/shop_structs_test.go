@@ -27,6 +27,7 @@ func tableOf[T any](s *shop, name string) *grid.Space[T] {
 
 // Typed keys are those of the rows. A zero key is drawn where the table has a sequence, and is a key like any other elsewhere.
 func TestTypedKeysOfTables(t *testing.T) {
+	t.Parallel()
 	type note struct {
 		ID   int64  `grid:"id,key"`
 		Text string `grid:"text"`
@@ -65,6 +66,7 @@ func TestTypedKeysOfTables(t *testing.T) {
 
 // A second write of a value keeps the defaults that the first one has got. Only a program that has read them can clear them.
 func TestSecondWriteKeepsDefaults(t *testing.T) {
+	t.Parallel()
 	type order struct {
 		ID    int     `grid:"id,key,auto"`
 		State *string `grid:"state,omitempty"`
@@ -118,6 +120,7 @@ func (b *lockedBuffer) count(part string) int {
 
 // After an undeclared rename, a table fails instead of reading zero. Another space warns, once.
 func TestFieldWithoutColumn(t *testing.T) {
+	t.Parallel()
 	type lenient struct {
 		ID  int `grid:"id,key"`
 		Qty int `grid:"qty,optional"`
@@ -193,6 +196,7 @@ func sell[T stockBefore | stockAfter](s *shop, field string, rounds *atomic.Int6
 // A field and its column are renamed under load, with a rollback of the program and then of the table. No request fails or
 // reads zero, and the tables get every write.
 func TestRenameUnderLoad(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TABLE owned (id int PRIMARY KEY, qty int NOT NULL DEFAULT 5 CHECK (qty > 0)); CREATE TABLE shared (LIKE owned INCLUDING ALL);
 		CREATE TABLE followed (LIKE owned INCLUDING ALL); INSERT INTO owned VALUES (1), (2); INSERT INTO shared TABLE owned; INSERT INTO followed TABLE owned`)
 	s.read("{table: owned, owner: grid, enforce: true, constraints: true}, {table: shared, owner: shared}, {table: followed}")

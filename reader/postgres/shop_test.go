@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,10 +27,11 @@ const patience = 30 * time.Second
 // shop is a member with its ports, and a database whose tables it can own.
 type shop struct {
 	*testing.T
-	g     *grid.Grid
-	dsn   string
-	web   *web.Server
-	redis *redis.Client
+	g       *grid.Grid
+	dsn     string
+	dsnFile string // from which the grid reads its connection string
+	web     *web.Server
+	redis   *redis.Client
 }
 
 func newShop(t *testing.T, schema string) *shop {
@@ -38,8 +41,7 @@ func newShop(t *testing.T, schema string) *shop {
 
 func openShop(t *testing.T, server *pgtest.Server, schema string, config grid.Config) *shop {
 	t.Helper()
-	s := &shop{T: t, dsn: server.NewDatabase(t)}
-	t.Setenv("SHOP_DSN", s.dsn)
+	s := shopOn(t, server.NewDatabase(t))
 	s.sql(schema)
 	config.Partitions, config.Sinks, config.Readers = 4, sinkkinds.All(""), sinkkinds.Readers()
 	var err error
@@ -60,6 +62,24 @@ func openShop(t *testing.T, server *pgtest.Server, schema string, config grid.Co
 	return s
 }
 
+// shopOn returns a shop that has a database, and no member yet.
+func shopOn(t *testing.T, dsn string) *shop {
+	t.Helper()
+	s := &shop{T: t, dsn: dsn, dsnFile: filepath.Join(t.TempDir(), "dsn")}
+	s.connectTo(dsn)
+	return s
+}
+
+// connectTo sets the connection string of the grid's readers and sinks. It is in a file, because parallel tests
+// share the environment.
+func (s *shop) connectTo(dsn string) {
+	s.Helper()
+	s.must(os.WriteFile(s.dsnFile, []byte(dsn), 0o600))
+}
+
+// from returns where readers and sinks find their connection string.
+func (s *shop) from() string { return "file:" + s.dsnFile }
+
 func (s *shop) must(err error) {
 	s.Helper()
 	if err != nil {
@@ -76,7 +96,7 @@ func (s *shop) bounded() context.Context {
 // read adds the reader shop with the given tables, and waits for their rows.
 func (s *shop) read(tables string) {
 	s.Helper()
-	s.add("dsn: env:SHOP_DSN\ntables: [" + tables + "]")
+	s.add("dsn: " + s.from() + "\ntables: [" + tables + "]")
 }
 
 func (s *shop) add(settings string) {

@@ -25,6 +25,7 @@ type visit struct {
 // In a table that the grid owns, every port converts keys and values as PostgreSQL would, or refuses them at once.
 // Labels follow the table.
 func TestTypesOfAnOwnedTable(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, `CREATE TYPE size AS ENUM ('low', 'high');
 		CREATE TABLE visits (id uuid PRIMARY KEY, size size, day date, clock time(0), at timestamp(0), early timestamp(1), code char(3), sizes size[])`)
 	s.read("{table: visits, owner: grid}")
@@ -89,6 +90,7 @@ func TestTypesOfAnOwnedTable(t *testing.T) {
 // Tags declare the types in a space without a table, and leave the filters on other fields alone. A time that is
 // compared with undeclared text gets a warning.
 func TestTagsDeclareSQLTypes(t *testing.T) {
+	t.Parallel()
 	type shift struct {
 		ID    string `grid:"id,key,uuid"`
 		Size  string `grid:"size,enum=low|high"`

@@ -45,6 +45,7 @@ type personKey struct {
 
 // Every read-modify-write leaves the columns that the program has not changed as they were.
 func TestUnchangedColumnsStay(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, peopleSchema+`INSERT INTO people (id, n, rank) VALUES (1, 0, NULL);
 		INSERT INTO people VALUES (2, 0, '', now(), '2024-02-29', false, 1.50, 1.500, gen_random_uuid(), '10.0.0.1', 'm', '{"a":null}', '{"x":[1]}', '{a,NULL}', 1);
 		INSERT INTO people (id, n, born) VALUES (3, 0, 'infinity')`)
@@ -84,6 +85,7 @@ func TestUnchangedColumnsStay(t *testing.T) {
 
 // A changed value keeps the form that its column gave it.
 func TestChangedColumnsKeepTheirForm(t *testing.T) {
+	t.Parallel()
 	s := newShop(t, peopleSchema+`INSERT INTO people (id, born, ref, maybe, doc, raw) VALUES (1, '2024-02-29', gen_random_uuid(), 'm', '{"a":null}', '{}')`)
 	s.read("{table: people, owner: grid}")
 	s.must(spaceOf[person](s, "people").Update(s.bounded(), 1, func(p *person) error {
@@ -97,6 +99,7 @@ func TestChangedColumnsKeepTheirForm(t *testing.T) {
 
 // With the tag option date, new values, mutations and filters are dates too, whatever the zone of a time.
 func TestDateOption(t *testing.T) {
+	t.Parallel()
 	type birthday struct {
 		ID   int       `grid:"id,key"`
 		Born time.Time `grid:"born,date"`
@@ -123,6 +126,7 @@ func TestDateOption(t *testing.T) {
 
 // A null is read as zero, and is not written back as zero.
 func TestNullsStay(t *testing.T) {
+	t.Parallel()
 	type counter struct {
 		ID   int       `grid:"id,key"`
 		N    int       `grid:"n"`

@@ -3,8 +3,6 @@ package postgres_test
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -33,8 +31,8 @@ func openSingle(t *testing.T) *grid.Grid {
 // newWritten adds the reader t for a database, and waits for it. tables are its settings, which include a table t.
 func newWritten(t *testing.T, g *grid.Grid, dsn, schema, tables string) *owned {
 	t.Helper()
-	o := &owned{shop: &shop{T: t, g: g, dsn: dsn}, name: "t", dsnFile: filepath.Join(t.TempDir(), "dsn")}
-	o.must(os.WriteFile(o.dsnFile, []byte(dsn), 0o600))
+	o := &owned{shop: shopOn(t, dsn), name: "t"}
+	o.g = g
 	o.sql(schema)
 	o.must(g.AddReader(o.bounded(), o.name, sinkkinds.Postgres, o.withTables(tables)))
 	o.wait()
