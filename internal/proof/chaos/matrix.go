@@ -20,6 +20,8 @@ type MatrixConfig struct {
 	Run    Config
 	Pairs  []Pair
 	Rights lab.Rights
+	// Shard selects some of the pairs. They keep their seeds.
+	Shard Shard
 	// Seed is that of the first round; each round adds one.
 	Seed uint64
 	// Rounds is how often each cell is run; 0 is until Time is over.
@@ -69,6 +71,9 @@ func (m *matrix) round(ctx context.Context, seed uint64) (more bool, err error) 
 	for i, p := range m.Pairs {
 		if m.Time > 0 && time.Now().After(m.end) {
 			return false, nil
+		}
+		if !m.Shard.has(i) {
+			continue
 		}
 		// A seed of its own for each pair, so that no two see the same schedule.
 		if err := m.cell(ctx, p, seed<<pairBits|uint64(i)); err != nil {

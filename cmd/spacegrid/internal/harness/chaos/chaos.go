@@ -224,7 +224,7 @@ func matrixCommand(a *cli.App) *cobra.Command {
 	var what, faults []string
 	var rounds int
 	var limit time.Duration
-	var page string
+	var page, shardText string
 	var small bool
 	c := &cobra.Command{
 		Use:   "matrix",
@@ -240,7 +240,11 @@ was stopped goes on with what is missing.`,
 			if err != nil {
 				return err
 			}
-			return matrix(c.Context(), a, &f, chaos.MatrixConfig{Pairs: all, Rounds: rounds, Time: limit}, page)
+			shard, err := chaos.ParseShard(shardText)
+			if err != nil {
+				return cli.Usagef("--shard: %w", err)
+			}
+			return matrix(c.Context(), a, &f, chaos.MatrixConfig{Pairs: all, Shard: shard, Rounds: rounds, Time: limit}, page)
 		},
 	}
 	f.register(c)
@@ -249,6 +253,7 @@ was stopped goes on with what is missing.`,
 	c.Flags().IntVar(&rounds, "rounds", 0, "how often each pair is run (default: until --time is over)")
 	c.Flags().DurationVar(&limit, "time", time.Hour, "after how long no further run begins")
 	c.Flags().BoolVar(&small, "smoke", false, "instead of everything, the few pairs that are tried before a change lands")
+	c.Flags().StringVar(&shardText, "shard", "1/1", "I/N runs every Nth pair from the Ith on, so that N processes can share the matrix")
 	c.Flags().StringVar(&page, "page", "", "file to write the report to as a page of Markdown")
 	return c
 }
