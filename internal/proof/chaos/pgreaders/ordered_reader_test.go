@@ -13,6 +13,7 @@ import (
 // A table that is restored from before a column was added or renamed has not dropped it. Its values stay in the grid, and
 // reach the table when the migration is repeated.
 func TestRestoredTableKeepsFields(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, "CREATE TABLE person (id int PRIMARY KEY, n int, gone int, phone int); INSERT INTO person VALUES (1, 2, 3, 4)", "person")
 	s.exec("ALTER TABLE person DROP gone")
 	s.cli("reader", "wait", "shop")
@@ -34,6 +35,7 @@ func TestRestoredTableKeepsFields(t *testing.T) {
 
 // A resync would undo what SQL writes to a shared table meanwhile.
 func TestResyncOfASharedTableNeedsForce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.exec("CREATE TABLE seats (id int PRIMARY KEY, n int)")
 	r.startGrid(1)
@@ -49,6 +51,7 @@ func TestResyncOfASharedTableNeedsForce(t *testing.T) {
 
 // The row of a key whose change waits in a held transaction is out of date, so it is not loaded again.
 func TestParkedKeyIsNotLoadedAgain(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers, load: on-miss, lease: 1s", "orders")
 	s.commit(set("customers", 1, "n", 100), set("orders", 1, "n", 5000))
 	s.flush()
@@ -74,6 +77,7 @@ func TestParkedKeyIsNotLoadedAgain(t *testing.T) {
 
 // A delete that finds its row under another spelling of the key is a dead letter.
 func TestDeleteAfterKeyHasChangedScale(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, "CREATE TABLE price (id numeric(6,2) PRIMARY KEY); INSERT INTO price VALUES (1.5), (2.5)", "price")
 	remove := func(key string) {
 		s.must(s.g.Transact(t.Context(), func(tx *grid.Tx) error {

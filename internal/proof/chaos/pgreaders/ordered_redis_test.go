@@ -12,6 +12,7 @@ import (
 
 // Every way to send several commands has the effect of the same statements in SQL, in one partition and in several.
 func TestRedisCommandsKeepTheirOrder(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers, space: db1", "orders, space: db2")
 	client := redis.NewClient(&redis.Options{Addr: s.members.Door("resp", 0)})
 	defer client.Close()

@@ -98,6 +98,7 @@ func (s *shop) firstLetter() grid.DeadLetterID {
 
 // A delete follows the writes before it, so it cascades to no row that has moved away.
 func TestDeleteFollowsEarlierWrites(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.paused(func() {
 		for id := 1; id < 100; id++ {
@@ -110,6 +111,7 @@ func TestDeleteFollowsEarlierWrites(t *testing.T) {
 
 // An entry that is deleted and written again is a new row, in one transaction or in two.
 func TestRecreatedRowGetsDefaults(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers")
 	s.paused(func() {
 		for id := 1; id <= 50; id += 2 {
@@ -123,6 +125,7 @@ func TestRecreatedRowGetsDefaults(t *testing.T) {
 
 // Only changed columns are written, so what a trigger has computed stays.
 func TestComputedColumnsSurvive(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, `CREATE TABLE post (id int PRIMARY KEY, n int, comments int DEFAULT 0); INSERT INTO post VALUES (1, 0, 0);
 		CREATE TABLE comment (id int PRIMARY KEY, ref int);
 		CREATE FUNCTION counted() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN UPDATE post SET comments = comments + 1; RETURN NULL; END $$;
@@ -148,6 +151,7 @@ func TestComputedColumnsSurvive(t *testing.T) {
 
 // Children that come before their parents wait for them, and no row that a client has not written is touched.
 func TestChildrenBeforeParentsRewriteNothing(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.exec("UPDATE customers SET n = 1; DELETE FROM customers WHERE id > 90")
 	for id := 101; id <= 150; id++ {
@@ -168,6 +172,7 @@ func TestChildrenBeforeParentsRewriteNothing(t *testing.T) {
 
 // A new entry never replaces a row that the reader's condition leaves out, and neither does its deletion.
 func TestCreateSparesRowsOutsideWhere(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, `orders, where: "orders.id > 10"`)
 	s.commit(insert("orders", 1, map[string]int{"n": 5}))
 	s.expect("SELECT id, n, ref, code FROM orders WHERE id = 1", "(1,0,1,1)")
@@ -181,6 +186,7 @@ func TestCreateSparesRowsOutsideWhere(t *testing.T) {
 
 // Rows that refer to each other arrive, whether their constraints are deferred or not.
 func TestRowsThatReferToEachOther(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"DEFERRABLE INITIALLY DEFERRED", "NOT DEFERRABLE"} {
 		s := openShop(t, `CREATE TABLE team (id int PRIMARY KEY, ref int); CREATE TABLE person (id int PRIMARY KEY, ref int NOT NULL REFERENCES team `+mode+`);
 			ALTER TABLE team ADD FOREIGN KEY (ref) REFERENCES person `+mode, "team", "person")
@@ -194,6 +200,7 @@ func TestRowsThatReferToEachOther(t *testing.T) {
 
 // Unique values change hands although the constraint is checked row by row, in one transaction or in two.
 func TestUniqueValuesAreExchanged(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "orders")
 	s.commit(set("orders", 1, "code", 2), set("orders", 2, "code", 1))
 	s.commit(set("orders", 5, "code", 6)) // this one stays refused
@@ -209,6 +216,7 @@ func TestUniqueValuesAreExchanged(t *testing.T) {
 // A refused transaction is held whole, with those that touch its keys, need its rows or would cascade to them. Others pass.
 // That survives a restart, and a correction settles all of them.
 func TestRefusedTransactionWaitsWhole(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.paused(func() {
 		s.commit(insert("customers", 200, map[string]int{"n": 1}), set("orders", 1, "ref", 200), set("orders", 2, "n", 5000))
@@ -236,6 +244,7 @@ func TestRefusedTransactionWaitsWhole(t *testing.T) {
 // Dropping a letter gives up its transaction, and writes what has waited. An update without a row is a letter, which a replay
 // inserts.
 func TestDropAndReplay(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.commit(set("customers", 1, "n", 1), insert("orders", 200, map[string]int{"ref": 999}))
 	s.commit(set("customers", 1, "n", 2), set("customers", 2, "n", 2))
@@ -267,6 +276,7 @@ func (s *shop) awaitStatus(texts ...string) {
 
 // A locked row stops the stream, whose status names the row and the session.
 func TestLockedRowIsNamed(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "orders")
 	s.session(func(conn *pgx.Conn) error {
 		if _, err := conn.Exec(t.Context(), "BEGIN; SELECT FROM orders WHERE id = 42 FOR UPDATE"); err != nil {
@@ -285,6 +295,7 @@ func TestLockedRowIsNamed(t *testing.T) {
 
 // A field without a column is reported, and a dropped column stops nothing.
 func TestFieldWithoutAColumnIsReported(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.commit(set("customers", 1, "phone", 5))
 	s.awaitStatus("field phone of space customers had no column")
@@ -304,6 +315,7 @@ func TestFieldWithoutAColumnIsReported(t *testing.T) {
 
 // A resync does not write a part of a transaction that is a dead letter, unless it is forced.
 func TestResyncWaitsForHeldTransactions(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers", "orders")
 	s.commit(set("customers", 1, "n", 5), set("orders", 1, "n", 5000))
 	s.awaitStatus(`"dead_letters":1`)
@@ -324,6 +336,7 @@ func TestResyncWaitsForHeldTransactions(t *testing.T) {
 
 // A resync leaves a row alone whose column has the entry's value, with other trailing zeros.
 func TestResyncComparesAsTheColumnStores(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, `CREATE TABLE accounts (id int PRIMARY KEY, n numeric(10,2)); CREATE TABLE audit (id int);
 		CREATE FUNCTION audited() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NULL; END $$;
 		CREATE TRIGGER audited AFTER UPDATE ON accounts FOR EACH ROW EXECUTE FUNCTION audited()`, "accounts")
@@ -339,6 +352,7 @@ func TestResyncComparesAsTheColumnStores(t *testing.T) {
 
 // A reader gains a table without a resync, which would overwrite what the database has changed in the others.
 func TestAddedTableNeedsNoResync(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables, "customers")
 	s.exec("UPDATE customers SET n = 7")
 	s.cli("reader", "alter", "shop", "--wait", "--config", "{dsn: 'env:"+dsnEnv+"', tables: [{table: customers, owner: grid}, {table: orders, owner: grid}]}")
@@ -350,6 +364,7 @@ func TestAddedTableNeedsNoResync(t *testing.T) {
 
 // A mapping with listed columns writes a key that is always generated, and whatever stops a sink is shown in the database's words.
 func TestSinkSaysWhyItIsStuck(t *testing.T) {
+	t.Parallel()
 	s := openShop(t, shopTables+`CREATE TABLE mine (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n integer,
 			grid_partition smallint NOT NULL DEFAULT 0, grid_version bigint NOT NULL DEFAULT 0); INSERT INTO mine (n) VALUES (1);
 		CREATE FUNCTION broken() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM FROM nowhere; RETURN NEW; END $$;

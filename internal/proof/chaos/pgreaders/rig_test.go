@@ -44,7 +44,12 @@ var (
 	killable = postgrestest.Shared{Settings: []string{"fsync = off"}}
 )
 
+// TestMain runs three tests at a time, unless -parallel says otherwise. They mostly wait, and more could use up the
+// connections of their server.
 func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "3"); err != nil {
+		panic(err) // there is no such flag
+	}
 	code := binarytest.Share(m.Run)
 	if err := errors.Join(postgres.Close(), killable.Close()); err != nil {
 		fmt.Fprintln(os.Stderr, err)

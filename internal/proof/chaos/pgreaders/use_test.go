@@ -72,7 +72,8 @@ func TestMisses(t *testing.T) {
 			})
 		}
 		callers.Wait()
-		if n := r.number(`SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE '%FROM "public"."` + table + `"%'`); n != 1 {
+		if n := r.number(`SELECT coalesce(sum(calls), 0) FROM pg_stat_statements s JOIN pg_database d ON d.oid = s.dbid
+			WHERE datname = current_database() AND query LIKE '%FROM "public"."` + table + `"%'`); n != 1 {
 			t.Errorf("1,000 callers made %d queries of %s", n, table)
 		}
 	}
