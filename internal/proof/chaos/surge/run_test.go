@@ -46,8 +46,9 @@ func TestRefusedSalesHaveNoEffect(t *testing.T) {
 
 // With a control and another build, each surge is made three times, at a multiple of the other build's capacity.
 func TestSurgeIsComparedInOneRun(t *testing.T) {
+	// A lower limit would refuse some of the callers that test the recovery, until its timeout.
 	report, err := Run(t.Context(), Config{
-		Folder: t.TempDir(), Binary: binarytest.Path(t), Against: binarytest.Path(t), Control: 1, Via: []string{viaRedis},
+		Folder: t.TempDir(), Binary: binarytest.Path(t), Against: binarytest.Path(t), Control: recoveryCallers, Via: []string{viaRedis},
 		Factors: []float64{0.5}, Duration: 300 * time.Millisecond, Warmup: time.Millisecond, Deadline: 5 * time.Second, Connections: 30,
 	})
 	if err != nil {
