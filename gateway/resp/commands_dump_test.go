@@ -24,6 +24,7 @@ import (
 
 // A server's MIGRATE brings keys of every encoding into three members, and their payloads restore the same keys in a server.
 func TestMigrateAgainstRedis(t *testing.T) {
+	t.Parallel()
 	redistest.Each(t, func(t *testing.T, program string) {
 		from, back := redistest.Start(t, program, ""), redistest.Start(t, program, "")
 		members := startThree(t)
@@ -53,6 +54,7 @@ const copyByDump = `local p = redis.call('DUMP', KEYS[1]) return p and redis.cal
 // RESTORE answers as Redis does and leaves the same keys, with any options and payloads, alone, in pipelines, in
 // transactions and in scripts.
 func TestRestoreAgainstRedis(t *testing.T) {
+	t.Parallel()
 	redis := startRedis(t)
 	theirs := redistest.Dial(t, redis)
 	theirs.FillKeys(7)

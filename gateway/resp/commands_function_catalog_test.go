@@ -46,6 +46,7 @@ func TestCostOfALibraryIsConstant(t *testing.T) {
 
 // Random changes get the replies of Redis and leave its libraries, while the catalog is plain, becomes indexed and is emptied.
 func TestManyLibrariesAgainstRedis(t *testing.T) {
+	t.Parallel()
 	const names = 2 * maxPlainLibraries
 	c, r := dialTwins(t, startRedis(t), startThree(t)[0], "2"), rand.New(rand.NewPCG(1, 2))
 	sources := func(p *peer) []string {

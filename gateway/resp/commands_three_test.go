@@ -18,6 +18,7 @@ import (
 // The usual Go client works against any of three members as with Redis: every member answers for
 // every key, whichever member leads its partition, and all of them see what one has acknowledged.
 func TestGoRedisOfThreeMembers(t *testing.T) {
+	t.Parallel()
 	addresses := startThree(t)
 	for i, address := range addresses {
 		t.Run(fmt.Sprint("member", i+1), func(t *testing.T) {
@@ -41,6 +42,7 @@ func TestGoRedisOfThreeMembers(t *testing.T) {
 // Clients come before the member knows how many partitions there are. What they write, then and
 // afterwards, is where every other member looks for it.
 func TestCommandsThatComeBeforeTheGridIsFormed(t *testing.T) {
+	t.Parallel()
 	dialogs := [][][]string{
 		{{"SET", "a", "v"}},
 		{{"GET", "b"}, {"SET", "b", "v"}},

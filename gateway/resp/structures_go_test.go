@@ -13,6 +13,7 @@ import (
 // A Go client and a Redis client of three members see the same structures, whichever has written them,
 // and a push of either wakes the other.
 func TestGoSharesStructuresWithRedisClients(t *testing.T) {
+	t.Parallel()
 	c := gridtest.New(t, 3, gridtest.WithConfig(func(c *grid.Config) { c.Partitions, c.Groups = 2, 1 }))
 	_, address := startCommands(t, CommandsConfig{Grid: c.Member(1)})
 	ctx, g, p := t.Context(), c.Dial(), dialPeer(t, address)
