@@ -14,6 +14,7 @@ import (
 // Members start cold from stores that are made once, and have every entry again; a
 // second measurement finds what the first one made, and another one does not.
 func TestColdStart(t *testing.T) {
+	t.Parallel()
 	programtest.Need(t, "redis-server")
 	program, err := os.Executable()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 // Callers of one entry are measured everywhere, and none of them fails.
 func TestHot(t *testing.T) {
+	t.Parallel()
 	redisServer(t) // it is compared with
 	report, err := Hot(t.Context(), HotConfig{Callers: []int{1, 40}, Load: Load{Warmup: 50 * time.Millisecond, Duration: 300 * time.Millisecond}})
 	if err != nil {

@@ -43,6 +43,7 @@ func TestPartsWithProcesses(t *testing.T) {
 
 // The parts on many keys measure every cell without a failure, against Redis where it is installed.
 func TestDeployedParts(t *testing.T) {
+	t.Parallel()
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 // Every way to sell is measured in both layouts, passes its audit, and is compared with its baselines.
 func TestTransact(t *testing.T) {
+	t.Parallel()
 	postgrestest.Need(t)
 	report, err := Transact(t.Context(), TransactConfig{
 		Callers: []int{4}, Shapes: []string{"items"}, Load: Load{Warmup: -1, Duration: 100 * time.Millisecond, Grace: 30 * time.Second},
@@ -31,6 +32,7 @@ func TestTransact(t *testing.T) {
 
 // With a delay, no sale is faster than one round trip: neither on four members nor on PostgreSQL's quorum.
 func TestTransactDelay(t *testing.T) {
+	t.Parallel()
 	const roundTrip = 10 * time.Millisecond
 	report, err := Transact(t.Context(), TransactConfig{
 		Callers: []int{2}, Shapes: []string{"cart"}, Layouts: []string{"several"}, Via: []string{"script", "quorum"},

@@ -22,8 +22,17 @@ func Start(tb testing.TB, settings ...string) *pgtest.Server {
 // Need ends the test unless a server starts. It is for tests of code that calls [pgtest.Start] itself.
 func Need(tb testing.TB) {
 	tb.Helper()
-	check(tb, Start(tb, "fsync = off").Close())
+	check(tb, tryServer())
 }
+
+// tryServer starts and closes a server, once in a process.
+var tryServer = sync.OnceValue(func() error {
+	server, err := pgtest.Start("fsync = off")
+	if err != nil {
+		return err
+	}
+	return server.Close()
+})
 
 // Shared is one server for several tests, which starts when the first asks for it.
 type Shared struct {
