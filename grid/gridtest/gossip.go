@@ -3,6 +3,7 @@ package gridtest
 import (
 	"bytes"
 	"runtime"
+	"strings"
 	"time"
 )
 
@@ -30,10 +31,7 @@ func awaitGossip() {
 }
 
 // inBubble reports whether the caller runs in a synctest bubble, where times have no monotonic reading.
-func inBubble() bool {
-	now := time.Now()
-	return now == now.Round(0) //nolint:staticcheck,revive // Equal ignores whether there is a monotonic reading
-}
+func inBubble() bool { return !strings.Contains(time.Now().String(), " m=") }
 
 // gossipPending reports whether a goroutine of this process may be in a probe or a state exchange. Those of
 // running clusters count too, but are brief. It overwrites dump.
