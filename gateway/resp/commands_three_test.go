@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 // The usual Go client works against any of three members as with Redis: every member answers for
 // every key, whichever member leads its partition, and all of them see what one has acknowledged.
 func TestGoRedisOfThreeMembers(t *testing.T) {
+	t.Parallel()
 	addresses := startThree(t)
 	for i, address := range addresses {
 		t.Run(fmt.Sprint("member", i+1), func(t *testing.T) {
@@ -40,6 +42,7 @@ func TestGoRedisOfThreeMembers(t *testing.T) {
 // Clients come before the member knows how many partitions there are. What they write, then and
 // afterwards, is where every other member looks for it.
 func TestCommandsThatComeBeforeTheGridIsFormed(t *testing.T) {
+	t.Parallel()
 	dialogs := [][][]string{
 		{{"SET", "a", "v"}},
 		{{"GET", "b"}, {"SET", "b", "v"}},
@@ -103,6 +106,14 @@ func startThreePorts(t testing.TB, early func(address string)) (handlers []*Comm
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var grids []*grid.Grid
+	t.Cleanup(func() {
+		// Each member waits until its departure is announced, so they close concurrently.
+		var wg sync.WaitGroup
+		for _, g := range grids {
+			wg.Go(func() { _ = g.Close() })
+		}
+		wg.Wait()
+	})
 	for i := range members {
 		gossip := ports[members+i]
 		g, err := grid.Open(ctx, grid.Config{
@@ -113,10 +124,10 @@ func startThreePorts(t testing.TB, early func(address string)) (handlers []*Comm
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = g.Close() })
+		grids = append(grids, g)
 		h, address := startCommands(t, CommandsConfig{Grid: g})
-		handlers = append(handlers, h)
-		if grids, addresses = append(grids, g), append(addresses, address); i == 0 {
+		handlers, addresses = append(handlers, h), append(addresses, address)
+		if i == 0 {
 			early(address)
 		}
 	}
