@@ -61,7 +61,7 @@ check: fmt ## check the format, the import rules, the released API, the generate
 	@$(MAKE) --no-print-directory lint-changed
 
 PAGE_PACKAGES := ./cmd/spacegrid ./docs/examples ./gateway/resp ./gateway/web
-PAGE_TESTS    := Reference|RoutesPage|PageListsTheCommands|GoOnPagesIsCompiled|LinksLeadSomewhere|IndexListsEveryPage|EveryRouteAndConstraintIsListed
+PAGE_TESTS    := Reference|RoutesPage|PageListsTheCommands|PagesListTheDifferences|GoOnPagesIsCompiled|LinksLeadSomewhere|IndexListsEveryPage|EveryRouteAndConstraintIsListed
 
 test-build: bin/spacegrid
 	@$(COMPILE) -test ./...
@@ -101,7 +101,7 @@ proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 
 # These packages test and measure the product, and are no part of it. The tests of the command and of the
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
-HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/spacegrid|provision)$$
+HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/(spacegrid|demo|internal/.*)|provision)$$
 # The go command starts packages in the order in which they are named. These take longest, so they must not start last.
 SLOWEST := ./grid/cluster ./grid/integration ./gateway/resp ./reader/postgres ./processingunit ./member
 PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof $(SLOWEST) ./... | grep -vE '$(HARNESS)')
