@@ -41,6 +41,7 @@ func Dial(ctx context.Context, dial wire.Dialer, addrs []string) (*Remote, error
 		return nc, err
 	}, addrs)
 	r := &Remote{Router: router.NewRouter(router.RouterConfig{Topology: topology, Dial: dial}), topology: topology}
+	r.refusals.turn = make(chan struct{}, 1)
 	if err := awaitMembers(ctx, r.Ready, dial, addrs); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}

@@ -3,7 +3,6 @@ package handle
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
@@ -23,7 +22,9 @@ const (
 
 // refusalFetcher lets concurrent refusals share one fetch.
 type refusalFetcher struct {
-	turn sync.Mutex // held during the fetch, for which the others wait
+	// turn holds a token during the fetch, for which the others wait. Waiting for a mutex would stop the virtual clock
+	// of a test, and with it the fetch.
+	turn chan struct{}
 	last time.Time
 }
 
@@ -33,8 +34,8 @@ func (r *Remote) Outdated(err error, version uint64) bool {
 	if !errors.Is(err, space.ErrInvalid) {
 		return false
 	}
-	r.refusals.turn.Lock()
-	defer r.refusals.turn.Unlock()
+	r.refusals.turn <- struct{}{}
+	defer func() { <-r.refusals.turn }()
 	if time.Since(r.refusals.last) >= confirmEvery {
 		ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
 		defer cancel()
