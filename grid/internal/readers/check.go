@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
@@ -127,12 +128,23 @@ func (m *Manager) checkSpaces(ctx context.Context, tables []source.Table, reader
 		case def.Source != space.Source{}:
 			problems = errors.Join(problems, fmt.Errorf("space %q belongs to reader %q", t.Space, def.Source.Reader))
 		default:
-			problems = errors.Join(problems, scan(ctx, m.router, def.ID, nil, func([]space.Entry) error {
-				return fmt.Errorf("space %q has entries, which the load of table %s would remove: clear or drop the space, or name another one", t.Space, t.Name)
-			}))
+			problems = errors.Join(problems, m.checkEmpty(ctx, def.ID, &t))
 		}
 	}
 	return problems
+}
+
+// checkEmpty refuses a space without a reader if it has entries. Just after the removal of a reader, some partitions
+// still answer "loading", so it waits for those.
+func (m *Manager) checkEmpty(ctx context.Context, id space.ID, t *source.Table) error {
+	for deadline := time.Now().Add(probeTimeout); ; {
+		err := scan(ctx, m.router, id, nil, func([]space.Entry) error {
+			return fmt.Errorf("space %q has entries, which the load of table %s would remove: clear or drop the space, or name another one", t.Space, t.Name)
+		})
+		if !errors.Is(err, space.CodeLoading.Err()) || time.Now().After(deadline) || !backoff.Pause(ctx, minRetry) {
+			return err
+		}
+	}
 }
 
 // checkFit refuses tables that would not fit into the members' memory.
