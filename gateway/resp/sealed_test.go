@@ -95,6 +95,7 @@ func TestASealedSiteRefusesEveryCommand(t *testing.T) {
 		t.Fatal(made)
 	}
 	p.values["$sha"], p.values["$dump"], p.values["$lock"] = made[0].Text, made[2].Text, made[3].Items[1].Text
+	accesstest.Must(t, p.g.Sync(t.Context())) // a sealed site would not commit the pending write
 	sitetest.Replace(t, p.g)
 
 	var keys strings.Builder

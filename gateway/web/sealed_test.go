@@ -49,6 +49,7 @@ func TestASealedSiteRefusesEveryRoute(t *testing.T) {
 			ID string `json:"id"`
 		}
 		accesstest.Must(t, json.Unmarshal(d.send(token, http.MethodPost, "http://localhost/v1/locks/name", "{}").Body.Bytes(), &lock))
+		accesstest.Must(t, g.Sync(t.Context())) // a sealed site would not commit the pending write
 		sitetest.Replace(t, g)
 		for _, rt := range routes() {
 			// Schedules and rooms need a deployed unit. For the WebSocket, see TestASealedSiteRefusesWatches.
