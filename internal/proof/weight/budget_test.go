@@ -18,8 +18,8 @@ func TestCompiledSizesStayWithinTheirBudgets(t *testing.T) {
 		packages  []string
 		megabytes int64
 	}{
-		{"all tests", []string{"-test", module + "/..."}, 9999},
-		{"the demo", []string{module + "/cmd/demo"}, 9999},
+		{"all tests", []string{"-test", module + "/..."}, 1990},
+		{"the demo", []string{module + "/cmd/demo"}, 550},
 	} {
 		var bytes int64
 		for _, archive := range goTool(t, append([]string{"list", "-deps", "-export", "-f", "{{.Export}}"}, budget.packages...)...) {

@@ -7,7 +7,7 @@ import (
 )
 
 // maxEnginePrograms is the budget for test programs that link Pebble, each of which takes the linker about a second.
-const maxEnginePrograms = 99
+const maxEnginePrograms = 55
 
 // Tests that start a grid share few programs.
 func TestFewTestProgramsLinkTheEngine(t *testing.T) {
