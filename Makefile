@@ -66,8 +66,11 @@ PAGE_TESTS    := Reference|RoutesPage|PageListsTheCommands|PagesListTheDifferenc
 test-build: bin/spacegrid
 	@$(COMPILE) -test ./...
 
+# The go command starts packages in the order in which they are named. These take longest, so they must not start last.
+SLOWEST := ./grid/integration ./gateway/resp ./reader/postgres ./cmd/spacegrid ./grid/cluster ./writer/postgres ./processingunit ./member
+
 test: test-build ## run the tests, except the slow suites
-	$(TEST) ./...
+	$(TEST) $(SLOWEST) ./...
 
 # Each list has a directory and a test on a line. The patterns have only the names.
 SLOW_LIST  := internal/proof/runner/slow/slow.txt
@@ -79,7 +82,7 @@ quick: test-build ## run the tests that take less than half a second each
 	@$(TEST) -skip "^($(SLOW_TESTS))$$" ./...
 
 slow-tests: test-build bin/runner ## time every test, and rewrite the list of the slow ones
-	$(GO) test -json -count=1 -parallel 1 ./... | bin/runner slow-tests $(SLOW_LIST)
+	$(TEST) -json -count=1 -parallel 1 ./... | bin/runner slow-tests $(SLOW_LIST)
 
 stress: bin/spacegrid ## run the tests that differ from SINCE (default HEAD) ten times on busy cores, and once under the race detector
 	@scripts/stress $(SINCE)
@@ -102,8 +105,6 @@ proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 # These packages test and measure the product, and are no part of it. The tests of the command and of the
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
 HARNESS := /(internal/proof|harness|bench|examples|deploy)(/|$$)|/(cmd/(spacegrid|demo|internal/.*)|provision)$$
-# The go command starts packages in the order in which they are named. These take longest, so they must not start last.
-SLOWEST := ./grid/cluster ./grid/integration ./gateway/resp ./reader/postgres ./processingunit ./member
 PRODUCT  = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' -tags proof $(SLOWEST) ./... | grep -vE '$(HARNESS)')
 # Of those, these have no concurrency, or run the program in separate processes, which the race
 # detector does not see, or measure it.

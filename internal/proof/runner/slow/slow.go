@@ -22,8 +22,10 @@ const (
 
 // event is a line of go test -json.
 type event struct {
-	Action, Package, Test string
-	Elapsed               float64 // seconds
+	Action  string  `json:"Action"`
+	Package string  `json:"Package"`
+	Test    string  `json:"Test"`
+	Elapsed float64 `json:"Elapsed"` // seconds
 }
 
 // List reads the output of go test -json, and returns the text of slow.txt. It fails unless all tests have passed.

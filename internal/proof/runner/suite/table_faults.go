@@ -14,7 +14,7 @@ func faults() []Suite {
 	return []Suite{
 		{
 			Name: "chaos-smoke", About: "real processes under each family of faults, once",
-			Kind: CI, Needs: lab, Cores: Waits, Usual: 5 * minute, Builds: binary,
+			Kind: CI, Needs: lab, Cores: OneCore, Usual: 2 * minute, Builds: binary,
 			// A run mostly waits, so three processes share the pairs.
 			steps: runs(sh("seq 3 | xargs -P 3 -I @ bin/spacegrid chaos matrix --smoke --rounds 1 --under 8s --shard @/3")),
 		},
