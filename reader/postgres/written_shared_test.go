@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/manage"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/rejected"
@@ -187,8 +188,8 @@ func TestDatabaseIsSetBack(t *testing.T) {
 		o.delete("t", "2")
 		o.write("3", `{"id": 3, "n": 3}`)
 		o.converge()
+		o.eventually("the replicated watermarks", o.watermarksAreReplicated)
 	}
-	time.Sleep(time.Second) // for the partitions to replicate the watermarks, which nothing shows
 	all[0].must(errors.Join(server.Stop(), restore(), server.Restart()))
 	all[0].dropSlots("true") // as a standby has none
 	for i, keep := range []source.Owner{"", source.OwnerGrid, source.OwnerDatabase} {
@@ -209,6 +210,24 @@ func TestDatabaseIsSetBack(t *testing.T) {
 		}
 		o.wantRow("SELECT string_agg(id || '/' || n, ' ' ORDER BY id) FROM t", want)
 	}
+}
+
+// watermarksAreReplicated reports whether the partitions of the entries 1 and 3 have recorded that the sink has written them.
+func (o *owned) watermarksAreReplicated() bool {
+	state := o.g.Router().State()
+	sink := state.Sinks[slices.IndexFunc(state.Sinks, func(s cluster.Sink) bool { return s.Name == o.name })]
+	for _, key := range []string{"1", "3"} {
+		var e grid.Entry
+		o.must(o.g.Transact(o.bounded(), func(tx *grid.Tx) (err error) {
+			e, err = tx.Read("t", []byte(key))
+			return err
+		}))
+		mark, err := o.g.Node().Watermark(o.bounded(), space.PartitionOf(e.Key, len(state.Table)), sink.ID)
+		if err != nil || mark < e.Version {
+			return false
+		}
+	}
+	return true
 }
 
 func openWith(t *testing.T, config grid.Config) *grid.Grid {

@@ -20,7 +20,7 @@ import (
 )
 
 // soon bounds what a test waits for.
-const soon = 20 * time.Second
+const soon = time.Minute
 
 // feed starts a pump of every single change, that is closed with the test.
 func feed(t *testing.T, sink datapump.Sink, sources ...*sinktest.Source) *datapump.Pump {

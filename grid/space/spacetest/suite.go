@@ -78,7 +78,7 @@ func (s *Scene) run(x Script) {
 
 // patience is how long a request may take, and how long something may take to
 // happen that is to happen.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 func (s *Scene) ctx() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(s.t.Context(), patience)
