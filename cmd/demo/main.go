@@ -1,7 +1,7 @@
 // Command demo sells the seats of a venue on three member processes, kills one of them, and checks that no sale is
 // lost or doubled.
 //
-// It is spacegrid demo without the ports, connectors and tools of that command, so it compiles in about half the time.
+// It is spacegrid demo without the ports, connectors and tools of that command, so it compiles in less than half the time.
 // The members are further processes of this program (member.go).
 package main
 

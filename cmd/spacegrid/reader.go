@@ -130,6 +130,7 @@ func knownReader(g *grid.Grid, name string) *cluster.Reader {
 
 // showReaderNotes checks settings, and warns of what the database does to the rows by itself.
 func (a *app) showReaderNotes(ctx context.Context, g *grid.Grid, name, kind, config string) error {
+	a.warnOfEarlierReleases(ctx, g)
 	notes, err := g.CheckReader(ctx, name, kind, config)
 	for _, note := range notes {
 		a.Notef("warning: %s", cli.Printable(note))
