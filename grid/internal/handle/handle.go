@@ -68,6 +68,7 @@ type Handle struct {
 	Seal      *seal.Gate   // nil: remote
 
 	hints partitionHints
+	ids   idCache
 }
 
 // Partitions returns the number of partitions, or 0 until the grid is formed.

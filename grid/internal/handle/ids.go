@@ -61,18 +61,48 @@ func (h *Handle) NextID(ctx context.Context, self control.MemberID, spaceName st
 	if wish.Counter {
 		level, feature = space.LevelConstraints, "drawing ids for a space without a table"
 	}
-	var ids []int64
+	var id int64
 	err := h.NeedLevel(ctx, level, feature)
 	if err == nil {
-		ids, err = AskForIDs(ctx, h.Router, self, IDRequest{Do: DoIDs, Space: spaceName, Count: 1, Near: near, IDWish: wish})
+		id, err = h.cachedID(ctx, self, IDRequest{Do: DoIDs, Space: spaceName, Count: 1, Near: near, IDWish: wish})
 	}
 	switch {
 	case err == nil:
-		return ids[0], nil
+		return id, nil
 	case wish.IfSequence && errors.Is(err, space.ErrInvalid) && h.Router.State().Level < space.LevelConstraints:
 		return 0, nil // earlier members do not say whether the table has a sequence
 	}
 	return 0, err
+}
+
+// cachedID answers a request for one id from the cache, or else from a member.
+func (h *Handle) cachedID(ctx context.Context, self control.MemberID, q IDRequest) (int64, error) {
+	// The member checks the rights of a context's user at each request, and only it knows an id above a given one.
+	if state := h.Router.State(); access.From(ctx) == nil && q.Above == 0 && !h.Closed.Load() {
+		key, now := idCacheKey{space: q.Space, wish: q.IDWish}, time.Now()
+		if q.Near != nil && int(*q.Near) < len(state.Table) {
+			key.group = state.Table[*q.Near]
+		}
+		id, ask, block := h.ids.take(key, state.Version, now)
+		if ask == 0 {
+			return id, nil
+		}
+		if block != nil {
+			several := q
+			several.Count = ask
+			ids, err := AskForIDs(ctx, h.Router, self, several)
+			if err == nil {
+				h.ids.fill(block, ids[1:], now)
+				return ids[0], nil
+			}
+			h.ids.fill(block, nil, now) // the member may still have one
+		}
+	}
+	ids, err := AskForIDs(ctx, h.Router, self, q)
+	if err != nil {
+		return 0, err
+	}
+	return ids[0], nil
 }
 
 // AskForIDs asks the members in turn until one answers, beginning with self. Asking again is safe: a lost answer only leaves a gap.
