@@ -21,7 +21,7 @@ import (
 const (
 	MaxTransactionKeys       = 1024                  // keys read, found and written
 	MaxTransactionBytes      = 1 << 20               // keys, values and templates sent at the commit
-	MaxTransactionPartitions = space.MaxParticipants // a query counts every partition that it searches
+	MaxTransactionPartitions = space.MaxParticipants // a query counts every partition that it searches without an index
 
 	// fewKeys is the number of entries up to which a linear search beats a map.
 	fewKeys = 8
@@ -141,7 +141,7 @@ func (x *txEntry) found(e *space.Entry, present bool) {
 	}
 }
 
-// txQuery is a search of one partition. The commit validates that it has no new matches (phantoms).
+// txQuery is a search of one partition, or with a count of all. The commit validates that it has no new matches (phantoms).
 type txQuery struct {
 	partition space.PartitionID
 	def       *space.Definition
@@ -151,6 +151,7 @@ type txQuery struct {
 	bound     []byte // where an ordered result ends; nil if all matches count
 	seq       space.Seq
 	hidden    bool // no claimed or delayed entry may match either
+	count     matchCount
 }
 
 // Transact runs f as a transaction and commits its writes atomically, across any spaces and

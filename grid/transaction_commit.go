@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -104,6 +105,9 @@ func (q *txQuery) check() space.Op {
 	op := space.Op{Code: space.OpCheckMatch, Home: q.partition, Space: q.space, Template: q.template, Predicate: q.condition, Value: q.bound, Match: q.seq}
 	if q.hidden {
 		op.Target = 1
+	}
+	if c := q.count; c.partitions > 0 {
+		private.Space.CountCheck(&op, c.partitions, c.index, c.matches)
 	}
 	return op
 }

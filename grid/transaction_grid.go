@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -32,6 +33,8 @@ type gridSource struct {
 	retried, readView bool
 	// writer means that this run or an earlier one had writes to commit, so a snapshot is of no use.
 	writer bool
+	// needsGuards means that an earlier run could not commit in one phase, so its searches must visit each partition.
+	needsGuards bool
 	// validated means that the run came as far as the validation of its reads.
 	validated bool
 }
@@ -189,6 +192,9 @@ func (s *gridSource) searchGroup(what txQuery, partitions []space.PartitionID, l
 		Space: what.space, Template: what.template, Predicate: what.condition, Partitions: partitions, Limit: min(limit, handle.QueryPage),
 		Whole: true, // fail now if entries may be archived, as the commit would
 	}
+	if s.mayCount(partitions) {
+		rpc.TryGroupIndex(&q, what.hidden)
+	}
 	for len(q.Partitions) > 0 {
 		m, err := s.g.router.Match(s.tx.ctx, cluster.Linearizable, q)
 		if err == nil {
@@ -196,6 +202,9 @@ func (s *gridSource) searchGroup(what txQuery, partitions []space.PartitionID, l
 		}
 		if err != nil {
 			return nil, nil, err
+		}
+		if check, ok := s.countedAnswer(&what, &m); ok {
+			return m.Entries, []txQuery{check}, nil
 		}
 		for i, seq := range m.Seqs {
 			what.partition, what.seq = q.Partitions[i], seq

@@ -47,6 +47,8 @@ type groupReader interface {
 	// Search returns at most limit matches. If it returns fewer, they are all the matches as of change
 	// seq.
 	Search(in space.PartitionID, id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error)
+	// SearchGroup returns all matches of the grid, or false if its partitions must be searched one by one.
+	SearchGroup(q rpc.GroupSearch) (rpc.GroupMatches, bool)
 	// Rank answers a Match that has a Sort, whose limit it may raise. Entries that are Overwritten do not count.
 	Rank(q rpc.Match) (rpc.Matched, error)
 	// Overwritten reports whether a call before this one has changed an entry, and not committed yet.
@@ -174,10 +176,20 @@ func (tx *Tx) fetched(x *txEntry, e *space.Entry, code space.Code) error {
 
 func (s *groupSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
 	s.tx.noteMemoryOnly(def)
-	partitions, err := s.searched(def, &q, one)
+	partitions, err := s.narrowed(def, &q)
 	if err != nil {
 		return nil, s.tx.failed(err)
 	}
+	if partitions == nil {
+		if m, check, ok := s.searchGroup(&q, false); ok {
+			if one {
+				m.Entries = s.homeFirst(def, m.Entries)
+			}
+			return s.tx.matches(q, m.Entries, []txQuery{check}, one)
+		}
+		partitions = s.allPartitions(one)
+	}
+
 	var stored []space.Entry
 	queries, limit := make([]txQuery, 0, len(partitions)), s.tx.wanted(def.ID, one, space.MaxOps)
 	for _, q.partition = range partitions {
@@ -200,9 +212,9 @@ func (s *groupSource) searchFailed(err error) error {
 	return s.tx.failed(err)
 }
 
-// searched returns the partitions that a search visits, in order. One match is looked for in the home first, which may
-// keep the call in one partition. A confined run cannot search by a routing field that selects another partition.
-func (s *groupSource) searched(def *space.Definition, q *txQuery, one bool) ([]space.PartitionID, error) {
+// narrowed returns the one partition that a search visits, or nil if it visits all. A confined run cannot search by a
+// routing field that selects another partition.
+func (s *groupSource) narrowed(def *space.Definition, q *txQuery) ([]space.PartitionID, error) {
 	home, count := s.run.call.Partition, s.view.Partitions()
 	p, routed := handle.RoutedAmong(count, def, q.template, q.condition)
 	switch confined := s.confined(); {
@@ -216,13 +228,20 @@ func (s *groupSource) searched(def *space.Definition, q *txQuery, one bool) ([]s
 	case s.tx.searchesHomeOnly(def):
 		return []space.PartitionID{home}, nil
 	}
+	return nil, nil
+}
+
+// allPartitions returns the order in which a search visits them. One match is looked for in the home first, which may
+// keep the call in one partition.
+func (s *groupSource) allPartitions(one bool) []space.PartitionID {
+	home, count := s.run.call.Partition, s.view.Partitions()
 	all := make([]space.PartitionID, count)
 	for i := range all {
 		if all[i] = space.PartitionID(i); one {
 			all[i] = space.PartitionID((i + int(home)) % count)
 		}
 	}
-	return all, nil
+	return all
 }
 
 // commit builds the command in s.ops, for the member to propose. If the run is discarded, it returns the reason, and the

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -73,7 +74,9 @@ func (s *gridSource) send(parts []*cluster.TxnPart, writes bool) error {
 	if err := checkOutsideCommit(s.tx.ctx, parts); err != nil {
 		return err
 	}
-	return s.queueError(s.queue.Send(s.tx.ctx, queuedTx{&s.tx}, parts, writes && s.wrote()))
+	err := s.queue.Send(s.tx.ctx, queuedTx{&s.tx}, parts, writes && s.wrote())
+	s.needsGuards = s.needsGuards || errors.Is(err, router.ErrNeedsGuards)
+	return s.queueError(err)
 }
 
 // queueError aborts a run that has read speculatively but needs committed data. It returns other errors as they are.

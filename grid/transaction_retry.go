@@ -64,7 +64,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 		if ctx.Err() != nil {
 			return fmt.Errorf("grid: the transaction met others until its time was up: %w", err)
 		}
-		s = &gridSource{g: g, queue: queue, unversioned: options.Unversioned, port: options.Txn, retried: true, writer: s.writer}
+		s = &gridSource{g: g, queue: queue, unversioned: options.Unversioned, port: options.Txn, retried: true, writer: s.writer, needsGuards: s.needsGuards}
 	}
 }
 

@@ -97,22 +97,33 @@ func (tx *Tx) sortedResult(q *sortedTxQuery, asked *cluster.Match, m *cluster.Ma
 	if err := q.checkAnswer(asked, m); err != nil {
 		return nil, tx.failed(err)
 	}
+	page, last, err := tx.rankWithOwnWrites(q, m.Entries, overwritten)
+	if err != nil {
+		return nil, err
+	}
+	tx.relyOn(q, asked.Partitions, m.Seqs, last)
+	return tx.notePage(q, page)
+}
+
+// rankWithOwnWrites returns the first of the stored matches and the transaction's own, and the position of the last of them
+// unless those are all.
+func (tx *Tx) rankWithOwnWrites(q *sortedTxQuery, matches []space.Entry, overwritten func(space.ID, []byte) bool) (page []space.Entry, last []byte, err error) {
 	sort := q.order.Sort
 	sort.Bytes = math.MaxInt
 	ranking, err := space.NewRanking(sort)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	orders := map[*txEntry]uint64{}
-	for i := range m.Entries {
-		e := &m.Entries[i]
+	for i := range matches {
+		e := &matches[i]
 		switch x := tx.lookup(txnKey{q.space, string(e.Key)}); {
 		case x != nil && x.written:
 			orders[x] = e.Order
 		case overwritten != nil && overwritten(q.space, e.Key):
 			// The result is right only if that write commits, so the commit must check it.
 			if _, err := tx.read(q.def.Name, e.Key, false); err != nil && !errors.Is(err, ErrNotFound) {
-				return nil, err
+				return nil, nil, err
 			}
 		default:
 			ranking.Add(*e)
@@ -127,9 +138,13 @@ func (tx *Tx) sortedResult(q *sortedTxQuery, asked *cluster.Match, m *cluster.Ma
 			ranking.Add(space.Entry{Key: x.entry.Key, Kind: x.entry.Kind, Value: x.entry.Value, Order: order})
 		}
 	}
-	page, last := ranking.Page()
-	tx.relyOn(q, asked.Partitions, m.Seqs, last)
-	found := make([]Entry, len(page))
+	page, last = ranking.Page()
+	return page, last, nil
+}
+
+// notePage adds the result of an ordered query to the read set, and returns it as the transaction sees it.
+func (tx *Tx) notePage(q *sortedTxQuery, page []space.Entry) (found []Entry, err error) {
+	found = make([]Entry, len(page))
 	for i := range page {
 		k := txnKey{q.space, string(page[i].Key)}
 		x := tx.lookup(k)
@@ -151,11 +166,16 @@ func (q *sortedTxQuery) checkAnswer(asked *cluster.Match, m *cluster.Matched) er
 	if len(m.Seqs) != len(asked.Partitions) { // the member has filtered the entries by the user's key prefixes
 		return &access.Error{Kind: access.ErrDenied, Reason: fmt.Sprintf("a query in a transaction needs the right to read all of space %q", q.def.Name)}
 	}
+	return checkPageBytes(m.Entries, asked.Sort.Limit)
+}
+
+// checkPageBytes refuses a page of at most limit entries that is as large as a member sends, and so may have been cut.
+func checkPageBytes(page []space.Entry, limit int) error {
 	size := 0
-	for i := range m.Entries {
-		size += len(m.Entries[i].Key) + len(m.Entries[i].Value)
+	for i := range page {
+		size += len(page[i].Key) + len(page[i].Value)
 	}
-	if size >= maxSortedTxBytes && len(m.Entries) <= asked.Sort.Limit {
+	if size >= maxSortedTxBytes && len(page) <= limit {
 		return &space.Error{Code: space.CodeTooLarge, Detail: fmt.Sprintf("an ordered query in a transaction returns at most %d MiB", maxSortedTxBytes>>20), Hint: "lower its limit"}
 	}
 	return nil
@@ -168,16 +188,21 @@ const maxSortedTxBytes = 4 << 20
 // position all matches count.
 func (tx *Tx) relyOn(q *sortedTxQuery, partitions []space.PartitionID, seqs []space.Seq, last []byte) {
 	check := q.txQuery
-	if sort := &q.order.Sort; last != nil {
-		check.bound = (&sortbound.Bound{
-			By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, SQLOrder: *private.Space.SQLOrder(sort), Last: last,
-		}).Append(nil)
-	}
+	check.bound = q.boundAt(last)
 	for i, p := range partitions {
 		check.partition, check.seq = p, seqs[i]
 		tx.queries = append(tx.queries, check)
 	}
 	tx.bytes += len(partitions) * (len(check.template) + len(check.condition) + len(check.bound))
+}
+
+// boundAt returns the bound of a check for the result that ends at a position, and nil for no position.
+func (q *sortedTxQuery) boundAt(last []byte) []byte {
+	if last == nil {
+		return nil
+	}
+	sort := &q.order.Sort
+	return (&sortbound.Bound{By: sort.By, Descending: sort.Descending, Decimal: sort.Decimal, SQLOrder: *private.Space.SQLOrder(sort), Last: last}).Append(nil)
 }
 
 // sortedFeature names QueryWith in errors.
@@ -190,9 +215,15 @@ func (s *groupSource) searchSorted(q *sortedTxQuery) ([]Entry, error) {
 		}
 	}
 	s.tx.noteMemoryOnly(q.def)
-	partitions, err := s.searched(q.def, &q.txQuery, false)
+	partitions, err := s.narrowed(q.def, &q.txQuery)
 	if err != nil {
 		return nil, err
+	}
+	if partitions == nil {
+		if m, check, ok := s.searchGroup(&q.txQuery, true); ok {
+			return s.tx.sortedByGroup(q, m.Entries, &check)
+		}
+		partitions = s.allPartitions(false)
 	}
 	asked := q.match(&s.tx, partitions)
 	m, err := s.view.Rank(asked)

@@ -164,6 +164,10 @@ func (x *hotKeyLeader) Match(ctx context.Context, id space.PartitionID, q Match,
 	return m, more, err
 }
 
+func (x *hotKeyLeader) SearchGroup(ctx context.Context, p hotkey.Partition, q rpc.GroupSearch) (rpc.GroupMatches, bool) {
+	return x.h.searchGroup(ctx, p.(*group.Hosted), &q)
+}
+
 func (x *hotKeyLeader) Rank(ctx context.Context, q Match) (Matched, error) {
 	return x.h.rankUnexpired(ctx, x.l, &q)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -75,6 +76,10 @@ func (f hotKeyFollower) Clock(id space.PartitionID, _ time.Time) space.Time {
 		return now
 	}
 	return 0
+}
+
+func (f hotKeyFollower) SearchGroup(ctx context.Context, p hotkey.Partition, q rpc.GroupSearch) (rpc.GroupMatches, bool) {
+	return f.h.searchGroup(ctx, p.(*group.Hosted), &q)
 }
 
 func (f hotKeyFollower) CatchUp(ctx context.Context) bool { return f.h.Raft.CatchUp(ctx) }

@@ -303,6 +303,9 @@ func (n *localNode) Match(ctx context.Context, g GroupID, level Level, q Match) 
 	if level == Linearizable && l == nil {
 		return Matched{}, h.NotLeader()
 	}
+	if m, ok := h.matchInGroup(ctx, l, &q); ok {
+		return m, nil
+	}
 	for _, id := range q.Partitions {
 		p := h.FSM.Partition(id)
 		if p == nil {

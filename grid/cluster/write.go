@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
 )
@@ -167,6 +168,8 @@ func checkLevel(s *State, p *group.Hosted, ops []space.Op) error {
 		return fmt.Errorf("%w: a group's decision of a transaction needs level %d", ErrUnavailable, space.LevelGroups)
 	case p.Level() < space.LevelSharedCalls && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpRespond && o.Txn != space.TxnID{} }):
 		return fmt.Errorf("%w: calls that share a commit need level %d", ErrUnavailable, space.LevelSharedCalls)
+	case p.Level() < space.LevelIndexChecks && slices.ContainsFunc(ops, func(o space.Op) bool { return private.Space.Counts(&o) }):
+		return fmt.Errorf("%w: the check of a search in all partitions needs level %d", ErrUnavailable, space.LevelIndexChecks)
 	case len(ops) > space.MaxOps && p.Level() < space.LevelOnePhase:
 		return fmt.Errorf("%w: a commit of more than %d operations needs level %d", ErrUnavailable, space.MaxOps, space.LevelOnePhase)
 	case p.Level() < space.LevelStructures && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Code == space.OpStructure || o.Label != nil }):

@@ -93,7 +93,7 @@ func (p *Partition) ApplyWith(s *Scratch, now Time, c *Command) []byte {
 // begin makes ready for a command, whatever becomes of it.
 func (p *Partition) begin(now Time) {
 	p.waits.begin()
-	p.mark, p.unread, p.commit.Stamp.Term = 0, nil, 0
+	p.mark, p.unread, p.commit.Stamp.Term, p.checks = 0, nil, 0, checkResults{}
 	p.clock = max(p.clock, now)
 }
 
@@ -146,6 +146,13 @@ func (p *Partition) run(c *Command) []byte {
 // ApplyBytes decodes a command and applies it. A command that does not decode is
 // refused with its reason; nothing but the clock changes. See Unread.
 func (p *Partition) ApplyBytes(now Time, b []byte) []byte {
+	if len(b) > 0 && b[0] == checkedFormat && p.Level() >= LevelIndexChecks {
+		return p.applyChecked(now, b)
+	}
+	return p.applyEncoded(now, b)
+}
+
+func (p *Partition) applyEncoded(now Time, b []byte) []byte {
 	if len(b) > 0 && b[0] == decidedFormat && p.Level() >= LevelOnePhase {
 		if reply, err := p.applyDecided(now, b); err == nil {
 			return reply
@@ -207,7 +214,7 @@ func (p *Partition) applyOps(c *Command) Reply {
 // prepare works out what every operation does, without doing it. It returns OK,
 // or CodeAborted and the operation that failed.
 func (p *Partition) prepare(c *Command) (Code, int) {
-	p.prep.peeks, p.prep.isolated = c.peeks(), c.Isolated
+	p.prep.peeks, p.prep.isolated, p.prep.independent = c.peeks(), c.Isolated, c.Independent
 	labelled := false
 	for i := range c.Ops {
 		labelled = labelled || c.Ops[i].Label != nil
@@ -306,6 +313,9 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	case OpClaimMatch:
 		return p.prepareClaimMatch(sp, o, i)
 	case OpCheckMatch:
+		if o.counts() && p.Level() >= LevelIndexChecks {
+			return p.prepareCountCheck(sp, o)
+		}
 		return p.prepareCheckMatch(sp, o)
 	case OpStructure:
 		return p.prepareStructure(sp, o, i)

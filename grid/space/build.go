@@ -3,6 +3,7 @@ package space
 import (
 	"encoding/binary"
 	"slices"
+	"sync/atomic"
 )
 
 // redefine puts a new definition in force: indexes that stay keep what they
@@ -10,7 +11,7 @@ import (
 // another field are made at once.
 func (sp *entries) redefine(def Definition) *entries {
 	next := *sp
-	next.def, next.converts = def, def.converts()
+	next.def, next.converts, next.loadedAt = def, def.converts(), new(atomic.Uint64)
 	next.limits, next.columns, next.checks = def.Source.Limits.List(), def.Source.columns.List(), def.entryChecks()
 	next.table.SetTight(def.charged())
 	next.indexes = make([]*fieldIndex, len(def.Indexes))

@@ -281,6 +281,46 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 	return dst, nil
 }
 
+// any reports whether fn holds for a change of a space after the given one, published or not. It decodes no change of
+// another space. Only the writer may call it, and fn must not keep the change.
+func (l *Changelog) any(after Seq, id ID, fn func(*Change) bool) bool {
+	if after+1 >= l.next {
+		return false
+	}
+	chunks := *l.chunks.Load()
+	at := sort.Search(len(chunks), func(i int) bool { return chunks[i].first > after+1 }) - 1
+	if at < 0 {
+		panic("space: the changelog lacks changes above its floor")
+	}
+	var c *Change
+	for seq := after + 1; at < len(chunks); at++ {
+		end := l.next
+		if at+1 < len(chunks) {
+			end = chunks[at+1].first
+		}
+		frames, err := chunks[at].seek(seq)
+		if err != nil {
+			panic("space: the changelog lacks changes above its floor: " + err.Error())
+		}
+		for ; seq < end; seq++ {
+			if frames.skipUnless(id) {
+				continue
+			}
+			if c == nil {
+				c = new(Change)
+			}
+			*c = Change{}
+			if _, ok := frames.next(c); !ok || c.Seq != seq {
+				panic("space: changelog holds a damaged change")
+			}
+			if fn(c) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // fetch brings the first n bytes of a complete chunk into the processor's cache, all at once. Who decodes
 // them would wait for one after the other: each length says where the next one is.
 //

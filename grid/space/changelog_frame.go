@@ -64,6 +64,21 @@ func (r *recentValues) frame(chunk, room []byte, c *Change) (frame []byte, size 
 // frames are those of a chunk that a reader has not passed yet.
 type frames struct{ chunk, rest []byte }
 
+// skipUnless passes the next frame unless its change is of a space, and reports whether it has.
+func (f *frames) skipUnless(id ID) bool {
+	d := decoder{b: f.rest[frameHeader:]}
+	if d.u8()>>4 == changeExtra {
+		d.u8()
+	}
+	d.u8()      // the flags
+	d.uvarint() // the Seq
+	if ID(d.uvarint()) == id {
+		return false
+	}
+	f.rest = f.rest[frameLen(f.rest):]
+	return true
+}
+
 // next reads the next frame into a zero change, and returns the size that this counts for; false if it is damaged.
 func (f *frames) next(c *Change) (size int, ok bool) {
 	size = frameLen(f.rest)

@@ -51,6 +51,11 @@ func (sp *entries) next(order uint64) (arena.Record, bool) {
 func (sp *entries) noteHidden(order uint64) {
 	h := sp.hidden
 	h.count.Add(1)
+	for _, x := range sp.indexes {
+		if x.copy != nil {
+			x.copy.to.hiding.add(x.copy.partition)
+		}
+	}
 	first, last := order, order
 	if f, l, ok := h.below(order); ok {
 		if r, _ := sp.next(l + 1); r.Order() == order {

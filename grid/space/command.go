@@ -84,7 +84,7 @@ const (
 	OpNack        OpCode = 14 // show the entry claimed under Token again, after Lease, changed by Mutations
 	OpExtend      OpCode = 15 // the claim under Token ends Lease from now
 	OpChangeMatch OpCode = 16 // apply Mutations to the first Limit entries that match
-	OpCheckMatch  OpCode = 17 // fail if a change after Match made an entry match; from LevelMethods on, only one up to the position in Value, if there is one
+	OpCheckMatch  OpCode = 17 // fail if a change after Match made an entry match; from LevelMethods on, only one up to the position in Value, if there is one. With a Limit: see group_check.go
 	OpCancel      OpCode = 18 // end the waiting command of this session whose sequence is Target and whose deadline is this one's
 
 	OpPrepare OpCode = 19 // first of a command: lock for Txn what the operations behind it touch

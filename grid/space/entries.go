@@ -22,12 +22,13 @@ type entries struct {
 	structures *structureTable
 	expired    *expiredEntries // empty unless the space is eventual
 	seed       maphash.Seed
-	converts   bool        // def.converts
-	limits     []Limit     // def.Source.Limits
-	columns    columnRules // def.Source.columns
-	checks     entryChecks // def.entryChecks
-	// active is nil outside a partition. expiring and used say which of its lists have this space.
-	active         *activeSpaces
+	converts   bool           // def.converts
+	limits     []Limit        // def.Source.Limits
+	columns    columnRules    // def.Source.columns
+	checks     entryChecks    // def.entryChecks
+	loadedAt   *atomic.Uint64 // one more than a Partition.readerState at which the space was not loading, or 0
+	// partition is nil outside of one. expiring and used say which of its lists of active spaces have this one.
+	partition      *Partition
 	expiring, used bool
 }
 
@@ -37,6 +38,7 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 		leases: new(pairtree.Tree), hidden: new(hiddenRuns), groups: newGroups(&def, seed), archived: new(archived),
 		structures: new(structureTable), expired: new(expiredEntries), converts: def.converts(),
 		limits: def.Source.Limits.List(), columns: def.Source.columns.List(), checks: def.entryChecks(), evicted: new(atomic.Uint64),
+		loadedAt: new(atomic.Uint64),
 	}
 	sp.table.SetTight(def.charged())
 	sp.indexes = make([]*fieldIndex, len(def.Indexes))
@@ -50,6 +52,10 @@ func newEntries(def Definition, seed maphash.Seed) *entries {
 // record it replaces, if existed. A claimed entry is stored with the hidden mark,
 // outside of leases and indexes. standIn may be nil: see [arena.Table.PutWith].
 func (sp *entries) put(e *Entry, old arena.Record, existed bool, standIn *arena.StandIn) {
+	if sp.holdsReaderState() {
+		sp.partition.changeReaderState()
+		defer sp.partition.changeReaderState()
+	}
 	hid := existed && isHidden(old)
 	shown := existed && !hid
 	if existed {
@@ -84,6 +90,10 @@ func (sp *entries) put(e *Entry, old arena.Record, existed bool, standIn *arena.
 
 // remove drops a record with its leases, index entries and place in its group.
 func (sp *entries) remove(r arena.Record) {
+	if sp.holdsReaderState() {
+		sp.partition.changeReaderState()
+		defer sp.partition.changeReaderState()
+	}
 	sp.leaveGroup(r)
 	if !isHidden(r) {
 		sp.unindex(r)

@@ -25,6 +25,12 @@ type fieldIndex struct {
 	sorted   pairtree.Triples // of an ordered one
 	next     uint64
 	end      uint64
+	copy     *indexCopy // nil unless a group index has its entries too
+}
+
+// holdsSame reports whether two indexes of a space have the same entries under the same values.
+func (x *fieldIndex) holdsSame(y *fieldIndex) bool {
+	return x.sameAs(y.Index) && x.decimals == y.decimals && x.columns == y.columns
 }
 
 // built reports whether every entry that has the fields is in the index.
@@ -128,6 +134,9 @@ func (sp *entries) enter(x *fieldIndex, e *Entry) {
 	if k, ok := x.key(sp.seed, e.Value); ok {
 		x.insert(k, e.Order)
 	}
+	if x.copy != nil {
+		x.copy.insert(e.Kind, e.Value, e.Order)
+	}
 }
 
 // unindex takes a visible record out of the leases and of every index.
@@ -141,6 +150,9 @@ func (sp *entries) unindex(r arena.Record) {
 	for _, x := range sp.indexes {
 		if k, ok := x.key(sp.seed, r.Value()); ok {
 			x.delete(k, r.Order())
+		}
+		if x.copy != nil {
+			x.copy.delete(r)
 		}
 	}
 }
@@ -157,6 +169,9 @@ func (sp *entries) reindex(old arena.Record, e *Entry) {
 		}
 	}
 	for _, x := range sp.indexes {
+		if x.copy != nil {
+			x.copy.replace(old, e)
+		}
 		var was, is indexKey
 		var had, has bool
 		if Kind(old.Kind()) == KindFields {

@@ -60,6 +60,9 @@ type Partition struct {
 	unbuilt    []ID
 	active     activeSpaces
 	predicates predicates // scratch: decoded before
+	// group is nil unless a replica serves the partition. readerState is the version of what loading depends on.
+	group       *partitionGroup
+	readerState atomic.Uint64
 
 	_ [prefetch.LineBytes]byte
 	applied
@@ -78,6 +81,8 @@ type applied struct {
 	unread error     // why the last command could not be read
 	// commit is the mark of the command that is being applied. The Term of its stamp is 0 if it has none.
 	commit order.Mark
+	// checks has the results of the last command's count checks. givenChecks has those that a copy is to repeat.
+	checks, givenChecks checkResults
 }
 
 // Position is a place in one history.

@@ -67,7 +67,13 @@ func (p *Partition) Definition(id ID) *Definition {
 
 // setSpace adds, replaces or (nil) removes a space.
 func (p *Partition) setSpace(id ID, sp *entries) {
+	p.group.dropIndexes(id)
+	if sp != nil {
+		sp.partition = p
+	}
+	p.changeReaderState()
 	p.spaces.Store(p.spaces.Load().with(id, sp))
+	p.changeReaderState()
 	p.active.set(id, sp)
 	p.noteUnbuilt(id)
 }
@@ -124,7 +130,7 @@ func (a *activeSpaces) set(id ID, sp *entries) {
 	if sp == nil {
 		return
 	}
-	sp.active, sp.expiring, sp.used = a, false, false
+	sp.expiring, sp.used = false, false
 	if sp.mayExpire() {
 		sp.listExpiring()
 	}
@@ -163,16 +169,16 @@ func (sp *entries) addLease(deadline Time, order uint64) {
 }
 
 func (sp *entries) listExpiring() {
-	if !sp.expiring && sp.active != nil {
+	if !sp.expiring && sp.partition != nil {
 		sp.expiring = true
-		sp.active.expiring.add(sp)
+		sp.partition.active.expiring.add(sp)
 	}
 }
 
 func (sp *entries) listUsed() {
-	if !sp.used && sp.active != nil {
+	if !sp.used && sp.partition != nil {
 		sp.used = true
-		sp.active.used.add(sp)
+		sp.partition.active.used.add(sp)
 	}
 }
 

@@ -52,8 +52,8 @@ type prepared struct {
 	// peeks says that nothing of a stored entry is used once it is replaced, so that it may be
 	// written over in place.
 	peeks bool
-	// isolated is Command.Isolated.
-	isolated bool
+	// isolated and independent are those of the Command.
+	isolated, independent bool
 	// merging is set while an OpMerge is installed, whose entries have their stamps already.
 	merging bool
 

@@ -117,3 +117,24 @@ func (privateAPI) EncodeSnapshotClaims(s *Snapshot, id ID, after Seq, size int) 
 func (privateAPI) UseScratch(p *Participant, s *Scratch)           { p.scratch = s }
 func (privateAPI) SharedResponse(call *Command, respond *Op) Op    { return sharedResponse(call, respond) }
 func (privateAPI) CountMutations(fields []byte, ms []Mutation) int { return countMutations(fields, ms) }
+
+// Searches of a whole group.
+
+func (privateAPI) FormGroup(partitions []*Partition, edits locker) { formGroup(partitions, edits) }
+func (privateAPI) CountCheck(o *Op, partitions, index, matches int) {
+	countCheck(o, partitions, index, matches)
+}
+func (privateAPI) Counts(o *Op) bool { return o.counts() }
+func (privateAPI) AppendCheckResults(dst []byte, p *Partition) []byte {
+	return p.appendCheckResults(dst)
+}
+
+func (privateAPI) SearchGroup(p *Partition, partitions int, id ID, template, condition []byte, hidden bool) (found []Entry, index int, ok bool) {
+	return p.searchGroup(partitions, id, template, condition, hidden)
+}
+
+// WithinBound returns the test by which a check with this bound decides whether an entry counts.
+func (privateAPI) WithinBound(encoded []byte) func(*Entry) bool {
+	bound, _ := parseBound(encoded, NewestLevel) // a partition refuses a malformed one
+	return bound.withinBound
+}

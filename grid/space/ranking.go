@@ -147,12 +147,16 @@ func (r *Ranking) ranked(e *Entry) (x rankedEntry, ok bool) {
 
 // resultBound returns a ranking whose cursor is the last entry of the query that an OpCheckMatch validates. It is nil if
 // all matches count. ok is false if the bound is malformed.
-func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
-	if len(o.Value) == 0 || p.Level() < LevelMethods {
+func (p *Partition) resultBound(encoded []byte) (r *Ranking, ok bool) {
+	return parseBound(encoded, p.Level())
+}
+
+func parseBound(encoded []byte, level Level) (r *Ranking, ok bool) {
+	if len(encoded) == 0 || level < LevelMethods {
 		return nil, true
 	}
-	bound, ok := sortbound.Parse(o.Value)
-	if !ok || bound.Enum != "" && p.Level() < LevelConstraints || bound.NullsLast && p.Level() < LevelColumns {
+	bound, ok := sortbound.Parse(encoded)
+	if !ok || bound.Enum != "" && level < LevelConstraints || bound.NullsLast && level < LevelColumns {
 		return nil, false
 	}
 	r, err := NewRanking(Sort{
@@ -161,12 +165,12 @@ func (p *Partition) resultBound(o *Op) (r *Ranking, ok bool) {
 	return r, err == nil
 }
 
-// withinBound reports whether a change leaves an entry at or before the cursor. A nil ranking has no bound.
-func (r *Ranking) withinBound(c *Change) bool {
+// withinBound reports whether an entry is at or before the cursor. A nil ranking has no bound.
+func (r *Ranking) withinBound(e *Entry) bool {
 	if r == nil {
 		return true
 	}
-	x, ranks := r.ranked(&Entry{Key: c.Key, Kind: c.Kind, Value: c.Value, Order: c.Order})
+	x, ranks := r.ranked(e)
 	return ranks && r.passed(&x)
 }
 

@@ -17,10 +17,12 @@ func (p *Partition) Recheck(since Seq, checks []Op) (failed int, code Code) {
 		case o.Code == OpCheck && !o.conditional():
 			code = p.recheckVersion(since, o, len(checks) == 1)
 		case o.Code != OpCheckMatch:
-		case p.Has(o.Space):
-			code = p.prepareCheckMatch(p.space(o.Space), o)
-		default:
+		case !p.Has(o.Space):
 			code = CodeNoSpace
+		case o.counts():
+			code = p.countInGroup(p.space(o.Space), o)
+		default:
+			code = p.prepareCheckMatch(p.space(o.Space), o)
 		}
 		if code != OK {
 			return i, code
@@ -73,8 +75,8 @@ func (p *Partition) unchangedSince(since Seq, o *Op, only bool) Code {
 	if p.prep.checked += int(p.seq - since); p.prep.checked > maxCheckedTogether {
 		return CodeTooLarge
 	}
-	if p.log.any(since, func(c *Change) bool {
-		return c.Space == o.Space && bytes.Equal(c.Key, o.Key) && (!only || c.Txn != TxnID{})
+	if p.log.any(since, o.Space, func(c *Change) bool {
+		return bytes.Equal(c.Key, o.Key) && (!only || c.Txn != TxnID{})
 	}) {
 		return CodeConflict
 	}

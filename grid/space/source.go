@@ -8,7 +8,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
-	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A reader fills spaces from the tables of a database. All of its state in a partition is ordinary
@@ -156,34 +155,6 @@ func (p *Partition) markerKey(sp *entries, key []byte) (state *entries, marker [
 	state, marker = p.stateTag(nil, sp)
 	marker = strconv.AppendUint(append(marker, "key/"...), uint64(sp.def.ID), 10)
 	return state, hex.AppendEncode(append(marker, '/'), Fingerprint(key)[:hashBytes])
-}
-
-// loading reports whether a reader has yet to complete a space in this partition. Any goroutine
-// may call it.
-func (p *Partition) loading(sp *entries) bool {
-	if sp.def.Source.Number == 0 {
-		return false
-	}
-	var room [32]byte
-	state, key := p.positionKey(room[:0], sp)
-	if state == nil {
-		return true
-	}
-	r, ok := state.table.Get(key)
-	return !ok || !listsLoaded(r.Value(), sp.def.ID)
-}
-
-// listsLoaded reports whether the value of a position has a space in its field "loaded".
-func listsLoaded(position []byte, id ID) bool {
-	list, _ := msgp.Field(position, "loaded")
-	n, rest, err := msgp.ReadArrayHeader(list)
-	for ; n > 0 && err == nil; n-- {
-		var loaded uint64
-		if loaded, rest, err = msgp.ReadUint(rest); err == nil && loaded == uint64(id) {
-			return true
-		}
-	}
-	return false
 }
 
 // getSourced is Get after a miss in a reader's space. It reads the table again after the reader's

@@ -104,10 +104,9 @@ func (p *Partition) overtaken(sp *entries, o *Op) bool {
 	}
 	state, marker := p.markerKey(sp, o.Key)
 	_, position := p.positionKey(nil, sp)
-	return p.log.any(o.Match, func(c *Change) bool {
+	written := p.log.any(o.Match, sp.def.ID, func(c *Change) bool { return bytes.Equal(c.Key, o.Key) })
+	return written || p.log.any(o.Match, state.def.ID, func(c *Change) bool {
 		switch {
-		case c.Space != state.def.ID:
-			return c.Space == sp.def.ID && bytes.Equal(c.Key, o.Key)
 		case bytes.Equal(c.Key, marker):
 			return bytes.Equal(c.Value, []byte{byte(markerChanged)})
 		}

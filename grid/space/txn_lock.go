@@ -81,13 +81,14 @@ func (p *Partition) prepareCheckMatch(sp *entries, o *Op) Code {
 	if p.prep.checked += int(p.seq - o.Match); p.prep.checked > maxCheckedTogether {
 		return CodeTooLarge
 	}
-	bound, ok := p.resultBound(o)
+	bound, ok := p.resultBound(o.Value)
 	if !ok {
 		return CodeInvalid
 	}
 	id := sp.def.ID
-	conflict := p.log.any(o.Match, func(c *Change) bool {
-		return c.Space == id && (c.Op == Written || c.Op == Updated || c.Op == Released) && f.matches(c.Kind, c.Value) && bound.withinBound(c)
+	conflict := p.log.any(o.Match, id, func(c *Change) bool {
+		return (c.Op == Written || c.Op == Updated || c.Op == Released) && f.matches(c.Kind, c.Value) &&
+			bound.withinBound(&Entry{Key: c.Key, Kind: c.Kind, Value: c.Value, Order: c.Order})
 	})
 	if conflict {
 		return CodeConflict
@@ -128,6 +129,7 @@ func (p *Partition) free(t *preparedTxn) bool {
 
 // addTxn registers a prepared transaction and takes its locks, which are free.
 func (p *Partition) addTxn(t *preparedTxn) {
+	p.unsettle()
 	cutmap.Set(&p.txns.prepared, t.id, t)
 	p.txns.asks.Insert(t.id.at(t.asks))
 	p.txns.bytes += t.bytes
@@ -222,28 +224,4 @@ func (p *Partition) dropLocks(id ID) {
 		t.keys, t.guards = keys, guards
 		cutmap.Set(&p.txns.prepared, t.id, t)
 	}
-}
-
-// any reports whether fn holds for a change after the given one, published or not.
-func (l *Changelog) any(after Seq, fn func(*Change) bool) bool {
-	last := l.next - 1
-	if after >= last {
-		return false
-	}
-	view := newChangelog(last)
-	view.chunks.Store(l.chunks.Load())
-	var buf []Change
-	for after < last {
-		var err error
-		if buf, err = view.Read(buf[:0], after, changelogChunkMax); err != nil {
-			panic("space: the changelog lacks changes above its floor: " + err.Error())
-		}
-		for i := range buf {
-			if fn(&buf[i]) {
-				return true
-			}
-		}
-		after = buf[len(buf)-1].Seq
-	}
-	return false
 }

@@ -206,13 +206,16 @@ func validateParticipants(c *Command, to []Participant) (first partFailure) {
 	} else if !call {
 		first.code = home.mayCommit(&Op{Txn: c.Ops[0].Txn, Target: uint64(c.Deadline)})
 	}
+	// All are opened first, so that a count check sees the leases and claims that have ended in any of them.
+	for _, x := range to[1:] {
+		if x.Partition != nil {
+			x.Partition.open(x.Now, c)
+		}
+	}
 	start, returned := 0, 0
 	for i := range to {
 		part, failure := c.Part(i), partFailure{code: CodeUnprepared}
 		if p := to[i].Partition; p != nil {
-			if i > 0 {
-				p.open(to[i].Now, c)
-			}
 			failure = to[i].validate(&part)
 			failure.op += start
 			returned += p.prep.returned

@@ -136,6 +136,9 @@ func (r *Router) Match(ctx context.Context, level rpc.Level, q rpc.Match) (rpc.M
 		if err != nil {
 			return rpc.Matched{}, err
 		}
+		if _, whole := rpc.GroupMatchesOf(&m); whole {
+			return m, nil
+		}
 		if level == rpc.Local && m.Code == space.CodeNoSpace {
 			level = rpc.Linearizable // as in Read
 			continue

@@ -85,6 +85,10 @@ func (e *TxnUnknownError) Is(target error) bool { return target == rpc.ErrIndete
 // example because a partition was getting a new leader. It had no effect.
 var ErrTxnTooSlow = errors.New("cluster: the transaction took too long and was given up (run it again)")
 
+// ErrNeedsGuards is a conflict of a transaction that has a count check but needs two-phase commit. Its next run must
+// search the partitions one by one, so that each can guard the filter.
+var ErrNeedsGuards = fmt.Errorf("%w: a search must be repeated for two-phase commit", space.ErrConflict)
+
 // ErrTxnForgotten is returned when a transaction's outcome is queried after its record has expired.
 var ErrTxnForgotten = errors.New("cluster: the outcome of the transaction is no longer kept (read to find out)")
 
@@ -116,6 +120,9 @@ func (r *Router) Transact(ctx context.Context, parts []*TxnPart) error {
 	}
 	if done, err := r.txns.commitInGroup(ctx, parts); done {
 		return err
+	}
+	if slices.ContainsFunc(parts, hasCountCheck) {
+		return ErrNeedsGuards
 	}
 	ref, err := r.txns.Begin(ctx, parts)
 	if err != nil {

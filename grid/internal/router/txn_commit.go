@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const (
@@ -114,7 +115,18 @@ func (t *Coordinator) decideApart(ctx context.Context, ref TxnRef, parts []*TxnP
 func onlyChecks(p *TxnPart) bool {
 	return len(p.Ops) <= space.MaxOps && !slices.ContainsFunc(p.Ops, func(o space.Op) bool {
 		return o.Code != space.OpCheckMatch && (o.Code != space.OpCheck || o.Match == 0)
-	})
+	}) && !hasCountCheck(p)
+}
+
+// hasCountCheck reports whether a part validates a search by its number of matches. As with an absent entry, that says
+// nothing about the time before the check.
+func hasCountCheck(p *TxnPart) bool {
+	for i := range p.Ops {
+		if private.Space.Counts(&p.Ops[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // validate runs the checks of all parts concurrently, without locks. Versions never repeat, so each read

@@ -229,7 +229,7 @@ func appendMatch(dst []byte, g control.GroupID, level Level, q *Match) []byte {
 	}
 	dst = binary.AppendUvarint(dst, q.From)
 	dst = binary.AppendUvarint(dst, uint64(max(q.Limit, 0)))
-	return appendSort(wire.AppendBool(wire.AppendBool(dst, q.AllowScan), q.Whole), q.Sort)
+	return appendSort(appendGroupMode(wire.AppendBool(dst, q.AllowScan), q), q.Sort)
 }
 
 func parseMatch(b []byte) (control.GroupID, Level, Match, error) {
@@ -241,7 +241,9 @@ func parseMatch(b []byte) (control.GroupID, Level, Match, error) {
 	}
 	q.From = p.Uvarint()
 	q.Limit = int(min(p.Uvarint(), MaxSubmissions))
-	q.AllowScan, q.Whole, q.Sort = p.Bool(), p.Bool(), parseSort(p)
+	q.AllowScan = p.Bool()
+	parseGroupMode(p, &q)
+	q.Sort = parseSort(p)
 	return g, level, q, p.End()
 }
 
@@ -254,7 +256,10 @@ func AppendMatched(dst []byte, m *Matched) []byte {
 	for _, seq := range m.Seqs {
 		dst = binary.AppendUvarint(dst, uint64(seq))
 	}
-	return appendEntries(dst, m.Entries)
+	if dst = appendEntries(dst, m.Entries); m.index > 0 {
+		dst = append(dst, byte(m.index))
+	}
+	return dst
 }
 
 func parseMatched(b []byte) (Matched, error) {
@@ -264,6 +269,9 @@ func parseMatched(b []byte) (Matched, error) {
 		m.Seqs = append(m.Seqs, space.Seq(p.Uvarint()))
 	}
 	m.Entries = parseEntries(p)
+	if p.Len() > 0 {
+		m.index = int(p.Byte())
+	}
 	return m, p.End()
 }
 

@@ -153,6 +153,8 @@ type Match struct {
 	// Sort, if set, replaces From and Limit. The answer has the entries of a space.Ranking over the
 	// partitions that are Done. It must be nil below space.LevelStructures.
 	Sort *space.Sort
+
+	group groupMode // see TryGroupIndex; 0 for any other Match
 }
 
 // Matched is the answer to a Match. An entry's partition can be derived from its key.
@@ -167,6 +169,8 @@ type Matched struct {
 	// Seqs has the last change that the search saw in each partition that it visited. If a partition
 	// was searched several times, the value is from the first search.
 	Seqs []space.Seq
+
+	index int // one more than GroupMatches.Index, or 0
 }
 
 // Invocation is one call of a handler. It carries the identity of the command that commits the

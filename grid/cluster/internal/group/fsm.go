@@ -7,6 +7,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
@@ -131,7 +132,7 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 // applyDone does the bookkeeping after each command of a partition.
 func (h *FSM) applyDone(p *Hosted, stamp space.Time, command []byte) {
 	if t := h.moves.tap.Load(); t != nil && t.Partition == p.ID() {
-		t.note(stamp, command)
+		t.note(stamp, append(private.Space.AppendCheckResults(nil, p.Partition), command...))
 	}
 	h.noteApplied(p)
 }

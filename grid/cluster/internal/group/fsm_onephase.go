@@ -87,7 +87,7 @@ func (h *FSM) applyOnePhase(c *space.Command, b []byte) []byte {
 			continue
 		}
 		if t := h.moves.tap.Load(); t != nil && t.Partition == p.ID() {
-			t.note(to[i].Now, space.AppendDecided(nil, c, i, reply, committed))
+			t.note(to[i].Now, space.AppendDecided(private.Space.AppendCheckResults(nil, p), c, i, reply, committed))
 		}
 		h.noteApplied(h.Partition(p.ID()))
 	}

@@ -51,8 +51,8 @@ type callBatch struct {
 	bytes   int
 	full    bool // no further call can run on the overlay
 	timer   *time.Timer
-	// cut means that the batch ended at one of its limits. searched means that a handler searched,
-	// which rules out pipelining: searches in the next batch would have to skip all the writes of
+	// cut means that the batch ended at one of its limits. searched means that a handler searched
+	// single partitions, which rules out pipelining: searches in the next batch would have to skip all the writes of
 	// this one.
 	cut, searched bool
 	inFlight      *batchResult // the batch that this one runs on top of; nil if that is applied
@@ -224,7 +224,7 @@ func (r *callBatch) run() bool {
 		}
 		n++
 		s, ops, some := r.serve(q, at)
-		r.searched = r.searched || q.searches.Load()
+		r.searched = r.searched || q.searchesPartitions.Load()
 		switch {
 		case !some, r.add(s, ops, at):
 			at = time.Now()

@@ -27,7 +27,7 @@ type Follower interface {
 // InvokeOnFollower runs a handler on a replica that may be stale, and has the leader validate and commit the result,
 // which may be a refusal. It returns [rpc.ErrLeaderOnly] if the call has had no effect and needs the leader: at a
 // contended entry, and for an archived entry or any failure. So followers have no queues. It returns [rpc.ErrOtherGroup]
-// if the call searches or uses another group, from space.LevelGroups on.
+// if the call searches single partitions or uses another group, from space.LevelGroups on.
 func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc.Invocation) ([]byte, error) {
 	q := sc.newCall(ctx, call)
 	q.answer = make(chan rpc.Outcome, 1)

@@ -78,6 +78,8 @@ type Replica interface {
 	Partition(id space.PartitionID) Partition
 	// Clock converts a local time to the partition's clock.
 	Clock(id space.PartitionID, now time.Time) space.Time
+	// SearchGroup searches p's group by an index while no command is being applied. It returns false if it cannot.
+	SearchGroup(ctx context.Context, p Partition, q rpc.GroupSearch) (rpc.GroupMatches, bool)
 }
 
 // viewReader is what a [View] reads.

@@ -1,6 +1,7 @@
 package hotkey
 
 import (
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -13,7 +14,7 @@ import (
 // guess aborts at Apply and is retried. A nil overlay reads as empty.
 type writeOverlay struct {
 	entries map[entryKey]*overlayEntry
-	counts  map[space.ID]int // entries per space
+	bySpace map[space.ID][]*overlayEntry // in the order of their first write
 	// under holds the writes of the batch in flight, or is nil. It is immutable and has no further
 	// layer under it.
 	under *writeOverlay
@@ -24,8 +25,8 @@ type writeOverlay struct {
 // successor returns an empty overlay on top of x's own writes, for the next batch.
 func (x *writeOverlay) successor() writeOverlay {
 	return writeOverlay{
-		entries: make(map[entryKey]*overlayEntry, len(x.entries)), counts: map[space.ID]int{},
-		under: &writeOverlay{entries: x.entries, counts: x.counts},
+		entries: make(map[entryKey]*overlayEntry, len(x.entries)), bySpace: map[space.ID][]*overlayEntry{},
+		under: &writeOverlay{entries: x.entries, bySpace: x.bySpace},
 	}
 }
 
@@ -65,7 +66,7 @@ func (x *writeOverlay) count(id space.ID) int {
 	if x == nil {
 		return 0
 	}
-	return x.counts[id] + x.under.count(id)
+	return len(x.bySpace[id]) + x.under.count(id)
 }
 
 // matches reports whether this batch or the one in flight writes an entry of a space that passes a
@@ -74,12 +75,22 @@ func (x *writeOverlay) matches(id space.ID, f *space.Filter) bool {
 	if x.count(id) == 0 {
 		return false
 	}
-	for where, at := range x.entries {
-		if where.space == id && at.matches(f) {
-			return true
+	return slices.ContainsFunc(x.bySpace[id], func(at *overlayEntry) bool { return at.matches(f) }) || x.under.matches(id, f)
+}
+
+// appendMatches appends the entries of a space that pass a filter after this batch and the one in flight.
+func (x *writeOverlay) appendMatches(dst []space.Entry, id space.ID, f *space.Filter) []space.Entry {
+	for _, layer := range []*writeOverlay{x.under, x} {
+		if layer == nil {
+			continue
+		}
+		for _, at := range layer.bySpace[id] {
+			if at.matches(f) && x.get(id, at.entry.Key) == at {
+				dst = append(dst, at.entry)
+			}
 		}
 	}
-	return x.under.matches(id, f)
+	return dst
 }
 
 func (at *overlayEntry) matches(f *space.Filter) bool {
@@ -125,11 +136,11 @@ func (x *writeOverlay) slot(id space.ID, key []byte) *overlayEntry {
 	at := x.entries[entryKey{id, string(key)}]
 	if at == nil {
 		if x.entries == nil {
-			x.entries, x.counts = map[entryKey]*overlayEntry{}, map[space.ID]int{}
+			x.entries, x.bySpace = map[entryKey]*overlayEntry{}, map[space.ID][]*overlayEntry{}
 		}
 		at = &overlayEntry{}
 		x.entries[entryKey{id, string(key)}] = at
-		x.counts[id]++
+		x.bySpace[id] = append(x.bySpace[id], at)
 	}
 	return at
 }

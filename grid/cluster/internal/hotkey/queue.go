@@ -28,9 +28,10 @@ type queuedCall struct {
 	// only once.
 	callback   func(rpc.Outcome)
 	calledBack atomic.Bool
-	// searches is set once the handler has searched with a filter.
-	searches atomic.Bool
-	runs     atomic.Int32 // see View.CountRun
+	// searches is set once the handler has searched with a filter, and searchesPartitions once it has done so
+	// without an index of the group.
+	searches, searchesPartitions atomic.Bool
+	runs                         atomic.Int32 // see View.CountRun
 	// held has the messages of the last run that had any.
 	held atomic.Pointer[heldMessages]
 	// trace is nil unless the call is sampled.

@@ -188,6 +188,7 @@ var errNextBatch = fmt.Errorf("%w: a search has to wait for the calls before it"
 // next batch.
 func (v *View) Search(in space.PartitionID, id space.ID, template, condition []byte, limit int) (found []space.Entry, seq space.Seq, err error) {
 	v.q.searches.Store(true)
+	v.q.searchesPartitions.Store(true)
 	p := v.partition(in)
 	if p == nil {
 		return nil, 0, rpc.ErrOtherGroup
@@ -236,6 +237,7 @@ const maxSkipped = 256
 // fails and the call starts the next batch.
 func (v *View) Rank(q rpc.Match) (rpc.Matched, error) {
 	v.q.searches.Store(true)
+	v.q.searchesPartitions.Store(true)
 	filter, err := v.sc.cfg.State().NewFilter(q.Space, q.Template, q.Predicate)
 	if err != nil {
 		return rpc.Matched{}, err
