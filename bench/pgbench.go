@@ -40,9 +40,9 @@ type postgresServers struct {
 	proxy    *delay.Proxy // between the standbys and the primary; nil without a delay
 }
 
-// startPostgres starts 1 or quorumServers servers, with a round trip between them. It returns when all
-// standbys take part in the quorum. The error is pgtest.ErrMissing if PostgreSQL is not installed.
-func startPostgres(ctx context.Context, servers, connections int, roundTrip time.Duration) (*postgresServers, error) {
+// startPostgres starts 1 or quorumServers servers, with a round trip between them and more settings. It returns
+// when all standbys take part in the quorum. The error is pgtest.ErrMissing if PostgreSQL is not installed.
+func startPostgres(ctx context.Context, servers, connections int, roundTrip time.Duration, more ...string) (*postgresServers, error) {
 	settings := []string{
 		"fsync = on", "synchronous_commit = on", "max_wal_size = 4GB", "shared_buffers = 256MB",
 		fmt.Sprintf("max_connections = %d", connections+spareConnections),
@@ -50,7 +50,7 @@ func startPostgres(ctx context.Context, servers, connections int, roundTrip time
 	if servers > 1 {
 		settings = append(settings, "synchronous_standby_names = 'ANY 1 (standby1, standby2)'", "wal_keep_size = 1GB")
 	}
-	primary, err := pgtest.Start(settings...)
+	primary, err := pgtest.Start(append(settings, more...)...)
 	if err != nil {
 		return nil, err
 	}

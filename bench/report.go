@@ -28,6 +28,9 @@ type Report struct {
 	// Scale has the processor times and capacities of [Scale], one for each cell. Pairs compares its two builds.
 	Scale []Capacity `json:"scale,omitempty"`
 	Pairs []Pair     `json:"pairs,omitempty"`
+	// Apps has the results of [App], one for each workload on each side. AppRatios compares them.
+	Apps      []AppResult `json:"apps,omitempty"`
+	AppRatios []AppRatio  `json:"app_ratios,omitempty"`
 	// Notes say what a reader of the figures has to know, such as a peer that
 	// was not installed.
 	Notes []string `json:"notes"`
@@ -169,6 +172,10 @@ func (r Report) WriteText(w io.Writer) error {
 	if len(r.Scale) > 0 {
 		fmt.Fprintln(&b)
 		writeCapacities(&b, r.Scale, r.Pairs)
+	}
+	if len(r.Apps) > 0 {
+		fmt.Fprintln(&b)
+		writeApps(&b, r.Apps, r.AppRatios)
 	}
 	if len(r.Ratios)+len(r.Limits) > 0 {
 		fmt.Fprintln(&b)

@@ -39,7 +39,7 @@ type Capacity struct {
 // ProcessCost is one process's part in the sales of a run.
 type ProcessCost struct {
 	Name string `json:"name"`
-	// Role is member, worker or caller.
+	// Role is member, worker or caller. [AppRun] has more.
 	Role string `json:"role"`
 	// CPU is its processor time divided by all sales, in microseconds.
 	CPU float64 `json:"cpu_us"`
@@ -211,9 +211,12 @@ func writeCapacities(b *strings.Builder, capacities []Capacity, pairs []Pair) {
 		}
 		fmt.Fprintf(b, "%s at %s: %s\n", c.Name, c.Target, strings.Join(words, ", "))
 	}
-	ratio := func(s Spread) string { return fmt.Sprintf("%.2f × (%.2f to %.2f)", s.Median, s.Low, s.High) }
 	for _, p := range pairs {
 		fmt.Fprintf(b, "pair  %s  %s ÷ %s: sales %s, capacity %s, time of the members %s\n",
-			p.Name, p.Target, p.Against, ratio(p.Sales), ratio(p.Capacity), ratio(p.MembersCPU))
+			p.Name, p.Target, p.Against, ratioText(p.Sales), ratioText(p.Capacity), ratioText(p.MembersCPU))
 	}
+}
+
+func ratioText(s Spread) string {
+	return fmt.Sprintf("%.2f × (%.2f to %.2f)", s.Median, s.Low, s.High)
 }

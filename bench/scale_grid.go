@@ -75,7 +75,7 @@ func (s saleSetup) measure(ctx context.Context, l Load, turn int) (run *scaleRun
 	var sampled errgroup.Group
 	sampled.Go(func() error { return profiles.saveCPU(ctx, l.withDefaults()) })
 	run, err = g.sell(ctx, l)
-	if err := errors.Join(err, sampled.Wait(), unthrottle(), g.checkRunning()); err != nil {
+	if err := errors.Join(err, sampled.Wait(), unthrottle(), checkRunning(g.processes...)); err != nil {
 		return nil, err
 	}
 	if err := profiles.saveAllocations(ctx, "allocs"); err != nil {
@@ -134,7 +134,7 @@ func (g *saleGrid) start(ctx context.Context) error {
 		return err
 	}
 	for _, p := range g.processes {
-		if err := g.awaitListed(ctx, p); err != nil {
+		if err := p.awaitListed(ctx, g.client, saleunit.Name); err != nil {
 			return err
 		}
 	}
@@ -161,20 +161,20 @@ func (g *saleGrid) startWorker(ctx context.Context, name string, members []strin
 	if err != nil {
 		return err
 	}
-	p, err := g.launch(name, roleWorker, free[0], func(string) []string {
-		return []string{"--worker", "--name", name, "--addr", strings.Join(members, ","), "--http", free[0], "--log-level", "warn"}
-	})
+	p, err := g.launch(name, roleWorker, free[0], func(string) []string { return workerArgs(name, free[0], members) })
 	if err != nil {
 		return err
 	}
-	return g.awaitListed(ctx, p)
+	return p.awaitListed(ctx, g.client, saleunit.Name)
 }
 
-// launch starts a process with the unit. It gets none of this process's variables that would change its settings.
+func workerArgs(name, httpAddr string, members []string) []string {
+	return []string{"--worker", "--name", name, "--addr", strings.Join(members, ","), "--http", httpAddr, "--log-level", "warn"}
+}
+
+// launch starts a process with the unit.
 func (g *saleGrid) launch(name, role, httpAddr string, flags func(dir string) []string) (*saleProcess, error) {
-	env := slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "SPACEGRID_") })
-	env = append(env, "GOMAXPROCS="+strconv.Itoa(g.cfg.Procs))
-	started, err := startProcessWith(name, g.program, env, func(dir string) []string { return append([]string{"bench", saleunit.Name}, flags(dir)...) })
+	started, err := startProcessWith(name, g.program, serverEnv(g.cfg.Procs), func(dir string) []string { return append([]string{"bench", saleunit.Name}, flags(dir)...) })
 	if err != nil {
 		return nil, err
 	}
@@ -183,10 +183,16 @@ func (g *saleGrid) launch(name, role, httpAddr string, flags func(dir string) []
 	return p, nil
 }
 
-// awaitListed waits until the grid lists a process as a ready instance of the unit.
-func (g *saleGrid) awaitListed(ctx context.Context, p *saleProcess) error {
+// serverEnv returns the environment of a server, which has none of this process's variables that would change its settings.
+func serverEnv(procs int) []string {
+	env := slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "SPACEGRID_") })
+	return append(env, "GOMAXPROCS="+strconv.Itoa(procs))
+}
+
+// awaitListed waits until the grid lists the process as a ready instance of a unit.
+func (p *saleProcess) awaitListed(ctx context.Context, client *grid.Grid, unit string) error {
 	return p.await(ctx, func(ctx context.Context) error {
-		signal, err := unitload.Read(ctx, g.client, saleunit.Name)
+		signal, err := unitload.Read(ctx, client, unit)
 		if err == nil && !slices.ContainsFunc(signal.Instances, func(in dispatch.Instance) bool { return in.PID == p.pid() && in.State == dispatch.Ready }) {
 			err = errors.New("the grid does not list it as a ready instance")
 		}
@@ -314,8 +320,8 @@ func (g *saleGrid) sellOne(ctx context.Context, items []int, order string) error
 }
 
 // checkRunning fails if a process has ended, because the run was then one of another configuration.
-func (g *saleGrid) checkRunning() error {
-	for _, p := range g.processes {
+func checkRunning(processes ...*saleProcess) error {
+	for _, p := range processes {
 		if !p.Running() {
 			return fmt.Errorf("bench: %s ended during the run; its last words: %s", p.Name(), p.Tail())
 		}

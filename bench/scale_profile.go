@@ -30,7 +30,7 @@ func (s saleProfiler) saveAllocations(ctx context.Context, suffix string) error 
 
 // saveCPU waits for the warm-up of a load that begins now, and samples the whole seconds of its duration.
 func (s saleProfiler) saveCPU(ctx context.Context, l Load) error {
-	if s.dir == "" || !backoff.Pause(ctx, l.Warmup) {
+	if s.dir == "" || l.Warmup > 0 && !backoff.Pause(ctx, l.Warmup) {
 		return nil
 	}
 	return s.save(ctx, "cpu", profile.Request{Kind: profile.CPU, Seconds: min(max(int(l.Duration/time.Second), 1), profile.MaxSeconds)})

@@ -52,7 +52,7 @@ func Command(a *cli.App) *cobra.Command {
 	}
 	c.AddCommand(kvCommand(a), embeddedCommand(a), replicatedCommand(a), takesCommand(a), pumpCommand(a), coldStartCommand(a), failoverCommand(a), hotCommand(a), compareCommand(a), growthCommand(a), viewsCommand(a), servicesCommand(a))
 	c.AddCommand(transactCommand(a), tpcbCommand(a), scaleCommand(a), surgeCommand(a), throttleCommand(a), memberCommand(a), saleCommand(a))
-	c.AddCommand(surgeWorkerCommand(a))
+	c.AddCommand(surgeWorkerCommand(a), appCommand(a), appUnitCommand(a), appPeerCommand())
 	return c
 }
 
@@ -156,7 +156,7 @@ func progress(a *cli.App) func(line string) {
 
 // showReport prints what was measured, also if not all of it was.
 func showReport(a *cli.App, r *bench.Report) error {
-	if len(r.Cells)+len(r.Limits) == 0 {
+	if len(r.Cells)+len(r.Limits)+len(r.Apps) == 0 {
 		return nil
 	}
 	if a.Flags.Output == cli.OutputJSON {

@@ -1,0 +1,202 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+
+	"github.com/spacegrid/spacegrid/internal/proof/apps"
+	"github.com/spacegrid/spacegrid/internal/proof/apps/workload"
+	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
+)
+
+const (
+	appConnections = 256
+	appPool        = 32
+
+	// The limits of an AppConfig keep a run to what one machine can hold.
+	appScaleMax    = 100
+	appExistingMax = 10_000_000
+	appPoolMax     = 1024
+)
+
+// appSide is one way to run an application.
+type appSide struct {
+	name      string
+	servers   int  // of PostgreSQL
+	functions bool // a peer calls stored functions
+}
+
+func (s appSide) isGrid() bool { return s.name == thisBuild }
+
+var appSides = []appSide{
+	{name: thisBuild, servers: 1},
+	{name: "function-1", servers: 1, functions: true},
+	{name: "function-3", servers: quorumServers, functions: true},
+	{name: "statements-1", servers: 1},
+	{name: "statements-3", servers: quorumServers},
+}
+
+// AppConfig says what [App] measures. A zero optional field means its default.
+type AppConfig struct {
+	// Program is the spacegrid command, which runs the members, the workers and the peers. Required.
+	Program string
+	// Workloads are names of workloads, as docs/bench.md lists them; default all.
+	Workloads []string
+	// Sides are spacegrid and its peers: function-1, function-3, statements-1 and statements-3, which are named after
+	// their style and their number of PostgreSQL servers. Default all.
+	Sides []string
+	// Members and Workers are numbers of processes; default 3 and 0.
+	Members, Workers int
+	// Partitions is that of the grid; 0: see grid.Config.
+	Partitions int
+	// Procs is GOMAXPROCS of each member and worker, and of the peer's HTTP server; default 1.
+	Procs int
+	// Pool is the number of a peer's connections to PostgreSQL; default 32.
+	Pool int
+	// Scale multiplies the numbers of seats, items and warehouses; default 1.
+	Scale float64
+	// Existing is the number of orders that the sale and the shop have before a run; default none.
+	Existing int
+	// ProfileDir, if set, gets CPU and allocation profiles of every member and worker.
+	ProfileDir string
+	// Load has one client for each connection, by default 256. Its Pipeline and Grace are ignored.
+	Load Load
+	// Runs is how often each workload is measured on each side; default 1.
+	Runs int
+	// Progress, if set, is told what begins, a line at a time.
+	Progress func(string)
+}
+
+func (c AppConfig) withDefaults() (AppConfig, error) {
+	orDefault(&c.Members, 3)
+	orDefault(&c.Procs, 1)
+	orDefault(&c.Pool, appPool)
+	orDefault(&c.Scale, 1)
+	orDefault(&c.Runs, 1)
+	orDefault(&c.Load.Clients, appConnections)
+	c.Load.Pipeline, c.Load.Grace = 1, appGrace
+	c.Load = c.Load.withDefaults()
+	var sides []string
+	for _, s := range appSides {
+		sides = append(sides, s.name)
+	}
+	err := errors.Join(chooseFrom(&c.Workloads, "workload", apps.Names()...), chooseFrom(&c.Sides, "side", sides...), c.Load.validate())
+	return c, errors.Join(err, c.validate())
+}
+
+func (c AppConfig) validate() error {
+	switch {
+	case c.Program == "":
+		return errNoProcesses
+	case c.Members < 1 || c.Members > scaleMembersMax:
+		return fmt.Errorf("bench: %d members (give 1 to %d)", c.Members, scaleMembersMax)
+	case c.Workers < 0 || c.Workers > scaleWorkersMax:
+		return fmt.Errorf("bench: %d workers (give 0 to %d)", c.Workers, scaleWorkersMax)
+	case c.Partitions < 0:
+		return fmt.Errorf("bench: %d partitions (give 1 or more, or 0 for the default)", c.Partitions)
+	case c.Procs < 1:
+		return fmt.Errorf("bench: GOMAXPROCS of %d (give 1 or more)", c.Procs)
+	case c.Pool < 1 || c.Pool > appPoolMax:
+		return fmt.Errorf("bench: a pool of %d connections (give 1 to %d)", c.Pool, appPoolMax)
+	case !(c.Scale > 0 && c.Scale <= appScaleMax):
+		return fmt.Errorf("bench: a scale of %v (give more than 0 and at most %d)", c.Scale, appScaleMax)
+	case c.Existing < 0 || c.Existing > appExistingMax:
+		return fmt.Errorf("bench: %d existing orders (give 0 to %d)", c.Existing, appExistingMax)
+	case c.Runs < 1 || c.Runs > runsMax:
+		return fmt.Errorf("bench: %d runs (give 1 to %d)", c.Runs, runsMax)
+	}
+	return nil
+}
+
+// App measures whole applications over HTTP: on a grid in front of PostgreSQL, and on PostgreSQL alone. Every run has new
+// servers, and counts only if its background work has ended and its tables agree with the responses. Otherwise App returns
+// an error, together with the runs before that one.
+//
+// It needs Linux and PostgreSQL's server programs, and sets GOMAXPROCS of this process to 1 until it returns.
+func App(ctx context.Context, cfg AppConfig) (Report, error) {
+	cfg, err := cfg.withDefaults()
+	report := newReport("app", cfg.Load.Seed)
+	if err != nil {
+		return report, err
+	}
+	if _, err := processorTime(os.Getpid()); err != nil {
+		return report, err
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	cells := cfg.cells()
+	cfg.describe(&report, cells)
+	err = cfg.measure(ctx, cells)
+	if errors.Is(err, pgtest.ErrMissing) {
+		err = fmt.Errorf("bench: the applications need PostgreSQL's server programs (on Debian: apt-get install postgresql): %w", err)
+	}
+	report.addApps(cells)
+	return report, err
+}
+
+// appCell is one workload on one side, with its runs so far.
+type appCell struct {
+	cfg      *AppConfig
+	workload *workload.Workload
+	side     appSide
+	runs     []AppRun
+}
+
+func (c *AppConfig) cells() (cells []*appCell) {
+	for _, w := range apps.All() {
+		for _, side := range appSides {
+			if slices.Contains(c.Workloads, w.Name) && slices.Contains(c.Sides, side.name) {
+				cells = append(cells, &appCell{cfg: c, workload: w, side: side})
+			}
+		}
+	}
+	return cells
+}
+
+// describe notes the setup in the report.
+func (c *AppConfig) describe(report *Report, cells []*appCell) {
+	loop := "closed loop"
+	if c.Load.Rate > 0 {
+		loop = fmt.Sprintf("open loop, %s requests due a second, latency from when due", grouped(c.Load.Rate))
+	}
+	report.notef("app: %d connections, %s; warm-up %v, then %v of requests; scale %v, %s existing orders",
+		c.Load.Clients, loop, c.Load.Warmup, c.Load.Duration, c.Scale, grouped(float64(c.Existing)))
+	for _, cell := range cells {
+		report.notef("app: %s is %s", cell.workload.Name, cell.workload.Summary)
+	}
+	if slices.Contains(c.Sides, thisBuild) {
+		report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", thisBuild, c.Members, c.Workers, c.Procs)
+	}
+	if slices.ContainsFunc(c.Sides, func(side string) bool { return side != thisBuild }) {
+		report.notef("app: a peer is net/http with GOMAXPROCS=%d and a pool of %d connections, on 1 PostgreSQL server or on 3 with quorum commit", c.Procs, c.Pool)
+	}
+	if c.Partitions > 0 {
+		report.notef("app: the number of partitions is set to %d", c.Partitions)
+	}
+	if c.ProfileDir != "" {
+		report.notef("app: the processor times include profiling; the profiles are in %s", c.ProfileDir)
+	}
+	report.notef("app: fsync is on everywhere; after every run, the tables were compared with the responses")
+}
+
+// measure makes the runs in turns, so that other load on the machine affects all cells alike. Every other turn reverses
+// their order.
+func (c *AppConfig) measure(ctx context.Context, cells []*appCell) error {
+	p, order := plan{progress: c.Progress}, slices.Clone(cells)
+	for turn := range c.Runs {
+		for _, cell := range order {
+			p.sayf("%s at %s, run %d of %d", cell.workload.Name, cell.side.name, turn+1, c.Runs)
+			run, err := cell.measure(ctx, turn)
+			if err != nil {
+				return fmt.Errorf("%s at %s: %w", cell.workload.Name, cell.side.name, err)
+			}
+			p.sayf("  %s requests/s, servers %s µs, database %s µs", grouped(run.PerSecond), microText(run.serversCPU()), microText(run.databaseCPU()))
+			cell.runs = append(cell.runs, run)
+		}
+		slices.Reverse(order)
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package bench
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+)
+
+// The roles of processes that only [App] has.
+const (
+	roleLeader   = "leader"
+	roleServer   = "server" // a peer's HTTP server
+	roleDatabase = "database"
+)
+
+// AppResult is one workload on one side.
+type AppResult struct {
+	Workload string `json:"workload"`
+	Side     string `json:"side"`
+	// Runs are in the order of their turns.
+	Runs []AppRun `json:"runs"`
+	// PerSecond summarizes their rates. ServersCPU is the processor time of the members and workers, or of the peer's HTTP
+	// server, and DatabaseCPU that of all PostgreSQL servers, in microseconds for each request.
+	PerSecond   Spread `json:"per_second"`
+	ServersCPU  Spread `json:"servers_cpu_us"`
+	DatabaseCPU Spread `json:"database_cpu_us"`
+}
+
+// AppRun is one run of an application.
+type AppRun struct {
+	// Requests counts those with a final response, and Refused those of them that the application turned down. Retries counts
+	// the responses after which a request was repeated.
+	Requests int64 `json:"requests"`
+	Refused  int64 `json:"refused"`
+	Retries  int64 `json:"retries"`
+	// Seconds lasts from the first request until jobs, timers and the sink have drained. DrainSeconds is its part after the
+	// last response.
+	Seconds      float64 `json:"seconds"`
+	DrainSeconds float64 `json:"drain_seconds"`
+	// PerSecond is Requests by Seconds.
+	PerSecond float64 `json:"per_second"`
+	Latency   Latency `json:"latency_us"`
+	// Processes has the roles leader, member, worker, server, database and caller, as they were when the run began.
+	Processes []ProcessCost `json:"processes"`
+	// OthersCores is how many cores programs that are no part of the run kept busy.
+	OthersCores float64 `json:"others_cores"`
+}
+
+func (r *AppRun) rate() float64        { return r.PerSecond }
+func (r *AppRun) serversCPU() float64  { return r.cpu(roleLeader, roleMember, roleWorker, roleServer) }
+func (r *AppRun) databaseCPU() float64 { return r.cpu(roleDatabase) }
+
+func (r *AppRun) cpu(roles ...string) (sum float64) {
+	for _, p := range r.Processes {
+		if slices.Contains(roles, p.Role) {
+			sum += p.CPU
+		}
+	}
+	return sum
+}
+
+// AppRatio divides the figures of one workload on one side by those of another, in runs of the same turn.
+type AppRatio struct {
+	Workload        string `json:"workload"`
+	Side            string `json:"side"`
+	AgainstWorkload string `json:"against_workload"`
+	AgainstSide     string `json:"against_side"`
+	PerSecond       Spread `json:"per_second"`
+	DatabaseCPU     Spread `json:"database_cpu"`
+}
+
+// addApps adds the cells that have runs. It compares the grid with each peer, and with its own run of the workload's baseline.
+func (r *Report) addApps(cells []*appCell) {
+	cells = slices.DeleteFunc(slices.Clone(cells), func(c *appCell) bool { return len(c.runs) == 0 })
+	for _, c := range cells {
+		r.Apps = append(r.Apps, AppResult{
+			Workload: c.workload.Name, Side: c.side.name, Runs: c.runs,
+			PerSecond: c.spread((*AppRun).rate), ServersCPU: c.spread((*AppRun).serversCPU), DatabaseCPU: c.spread((*AppRun).databaseCPU),
+		})
+		for _, other := range cells {
+			against := c.workload.Name
+			if other.side.isGrid() {
+				against = c.workload.Baseline
+			}
+			if c.side.isGrid() && other.workload.Name == against {
+				r.AppRatios = append(r.AppRatios, AppRatio{
+					Workload: c.workload.Name, Side: c.side.name, AgainstWorkload: against, AgainstSide: other.side.name,
+					PerSecond: c.ratio(other, (*AppRun).rate), DatabaseCPU: c.ratio(other, (*AppRun).databaseCPU),
+				})
+			}
+		}
+	}
+}
+
+func (c *appCell) spread(figure func(*AppRun) float64) Spread {
+	var values []float64
+	for i := range c.runs {
+		values = append(values, figure(&c.runs[i]))
+	}
+	return newSpread(values)
+}
+
+func (c *appCell) ratio(other *appCell, figure func(*AppRun) float64) Spread {
+	var values []float64
+	for i := range min(len(c.runs), len(other.runs)) {
+		values = append(values, figure(&c.runs[i])/figure(&other.runs[i]))
+	}
+	return newSpread(values)
+}
+
+// medianRun returns the run whose rate is the median.
+func (a *AppResult) medianRun() *AppRun {
+	return &a.Runs[max(0, slices.IndexFunc(a.Runs, func(r AppRun) bool { return r.PerSecond == a.PerSecond.Median }))]
+}
+
+func writeApps(b *strings.Builder, results []AppResult, ratios []AppRatio) {
+	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(t, "workload\tside\trequests/s\tlow\thigh\tservers µs\tdatabase µs\tp50 ms\tp99 ms\trefused\tretries\tdrain s\tothers\t")
+	for i := range results {
+		a, r := &results[i], results[i].medianRun()
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%.1f\t%.0f%%\t%d\t%.2f\t%.2f\t\n", a.Workload, a.Side,
+			grouped(a.PerSecond.Median), grouped(a.PerSecond.Low), grouped(a.PerSecond.High), microText(a.ServersCPU.Median), microText(a.DatabaseCPU.Median),
+			r.Latency.P50/1e3, r.Latency.P99/1e3, 100*float64(r.Refused)/float64(r.Requests), r.Retries, r.DrainSeconds, r.OthersCores)
+	}
+	_ = t.Flush() // into memory
+	fmt.Fprintln(b, "µs: processor time per request; rates and times include the drain; others: cores that foreign programs kept busy meanwhile")
+	for i := range results {
+		a := &results[i]
+		var words []string
+		for _, p := range a.medianRun().Processes {
+			if p.Role == roleLeader {
+				p.Name += " (leader)"
+			}
+			words = append(words, fmt.Sprintf("%s %s µs", p.Name, microText(p.CPU)))
+		}
+		fmt.Fprintf(b, "%s at %s: %s\n", a.Workload, a.Side, strings.Join(words, ", "))
+	}
+	for _, x := range ratios {
+		fmt.Fprintf(b, "ratio  %s at %s ÷ %s at %s: rate %s, time of the database %s\n",
+			x.Workload, x.Side, x.AgainstWorkload, x.AgainstSide, ratioText(x.PerSecond), ratioText(x.DatabaseCPU))
+	}
+}
