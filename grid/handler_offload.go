@@ -76,6 +76,8 @@ func (h *hostedHandler) execute(tx *Tx, s offloadSource, abandon func(error)) (r
 	contended := s.contended()
 	if worker := h.offload.method.Reserve(contended); worker != nil {
 		if result, ok := h.runOnWorker(tx, s, worker); ok {
+			tx.beginCost(h.task) // the worker has counted the run
+			defer tx.countAttempt()
 			return importResult(tx, s, &result, abandon)
 		}
 	}

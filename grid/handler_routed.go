@@ -88,6 +88,9 @@ func (x *routedCall) commit(ctx context.Context) ([]byte, error) {
 		s.queue.Bypass(true)
 		ops, err := x.run(s, room[:0])
 		if err != nil {
+			if s.tx.conflict != nil {
+				s.tx.cost.meter.CountConflict()
+			}
 			break
 		}
 		markWritten(ops)
@@ -102,6 +105,7 @@ func (x *routedCall) commit(ctx context.Context) ([]byte, error) {
 		case !errors.Is(err, ErrConflict) && !errors.Is(err, ErrLocked):
 			return nil, rpc.ErrLeaderOnly
 		}
+		s.tx.cost.meter.CountConflict()
 	}
 	return nil, rpc.ErrLeaderOnly
 }

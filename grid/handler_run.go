@@ -68,6 +68,7 @@ func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v 
 	s := newGroupSource(ctx, call, v, h.g)
 	buf := borrowBuffer(&s.tx)
 	defer buf.release(&s.tx)
+	defer func() { v.CountConflictIn(s.tx.cost.meter) }()
 	if call.ID != "" {
 		return h.invokeOnce(s)
 	}
@@ -137,10 +138,15 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 			cancel(context.DeadlineExceeded)
 		})
 	}
+	tx.beginCost(h.task)
 	begun := h.task.Begin()
 	response, err = h.serve(tx)
 	late := limit != nil && !limit.Stop()
-	h.route.countRun(h.task.End(begun, late))
+	took := h.task.End(begun, late)
+	h.route.countRun(took)
+	if tx.countRun(took, err); !tx.handler.onWorker {
+		tx.countAttempt()
+	}
 	refusal, refused := errors.AsType[*HandlerError](err)
 	switch {
 	case late:

@@ -72,6 +72,7 @@ type Tx struct {
 	conflict error
 	// broken is the reason why a handler's run is discarded, whatever it returns.
 	broken error
+	cost   txCost
 }
 
 type txnKey struct {
@@ -195,7 +196,7 @@ func (g *Grid) Transact(ctx context.Context, f func(tx *Tx) error) error {
 	if options.Txn != nil && options.Txn.Steps > 0 {
 		return g.transactShielded(ctx, options, func(s *gridSource) error { return s.runSteps(f) })
 	}
-	return g.transactShielded(ctx, options, func(s *gridSource) error { return s.tx.thenCheck(f(&s.tx)) })
+	return g.transactShielded(ctx, options, func(s *gridSource) error { return s.tx.runCounted(f) })
 }
 
 // TransactionStatus reports whether a transaction was committed. If so, it is applied in every

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 )
 
 // A handler's transaction is local: it reads the memory of a group's replica, usually on the leader, and the member
@@ -29,6 +30,8 @@ type leaderView interface {
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.
 	Abandon(err error)
+	// CountConflictIn names the meter that counts a conflict if this run has to be repeated.
+	CountConflictIn(m *cost.Meter)
 
 	Level() space.Level
 	Bus() *pubsub.Bus

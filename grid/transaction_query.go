@@ -55,12 +55,15 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	if err != nil {
 		return nil, err
 	}
-	return tx.source.search(def, txQuery{def: def, space: def.ID, template: tmpl, condition: condition}, one)
+	q := txQuery{def: def, space: def.ID, template: tmpl, condition: condition}
+	tx.examineSearch(&q, "")
+	return tx.source.search(def, q, one)
 }
 
 // matches adds the stored matches of q to the read set, and merges them with the transaction's own writes. The commit
 // validates queries, unless one is set and a stored match is enough.
 func (tx *Tx) matches(q txQuery, stored []space.Entry, queries []txQuery, one bool) ([]Entry, error) {
+	tx.cost.partitions += len(queries)
 	passes := func(x *txEntry) bool {
 		return x.present && space.MatchesBoth(q.template, q.condition, x.entry.Kind, x.entry.Value)
 	}

@@ -46,6 +46,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 			s.publishCommitted()
 			return nil
 		case isRetryable(err):
+			s.tx.countRetry(err)
 			before = err
 		case before != nil && ctx.Err() != nil && errors.Is(err, ErrUnavailable):
 			// The timeout hit in the middle of a retry.

@@ -80,7 +80,9 @@ func (tx *Tx) querySorted(def *space.Definition, f Filter, o QueryOptions) ([]En
 	}
 	limit := cmp.Or(o.Limit, math.MaxInt32)
 	order.Sort.Limit = min(limit, space.MaxOps+2) // more than any transaction may touch, so a larger result fails and is not cut
-	return tx.source.searchSorted(&sortedTxQuery{txQuery{def: def, space: def.ID, template: template, condition: condition}, order, limit, o.AllowScan})
+	q := &sortedTxQuery{txQuery{def: def, space: def.ID, template: template, condition: condition}, order, limit, o.AllowScan}
+	tx.examineSearch(&q.txQuery, order.Sort.By)
+	return tx.source.searchSorted(q)
 }
 
 // match returns the request for the stored matches. It asks for more of them, because the transaction may have
@@ -94,6 +96,7 @@ func (q *sortedTxQuery) match(tx *Tx, partitions []space.PartitionID) cluster.Ma
 // sortedResult merges the answer to a match with the transaction's own writes, and adds the result to the read set.
 // overwritten names the stored entries that uncommitted writes have removed from the matches, and may be nil.
 func (tx *Tx) sortedResult(q *sortedTxQuery, asked *cluster.Match, m *cluster.Matched, overwritten func(space.ID, []byte) bool) ([]Entry, error) {
+	tx.cost.partitions += len(asked.Partitions)
 	if err := q.checkAnswer(asked, m); err != nil {
 		return nil, tx.failed(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 	"github.com/spacegrid/spacegrid/internal/status/meter"
 )
 
@@ -52,6 +53,9 @@ const logEvery = time.Second
 
 // Task is one function of a unit, with the counts of its runs.
 type Task struct {
+	// Cost counts what its transactions do.
+	Cost cost.Meter
+
 	unit, name string
 	kind       Kind
 	log        *slog.Logger

@@ -44,11 +44,15 @@ func (sc *Scheduler) InvokeOnFollower(ctx context.Context, f Follower, call *rpc
 		switch v := decideRetry(&out, &sub, 0); {
 		case errors.Is(out.Err, rpc.ErrIndeterminate):
 			return nil, out.Err
-		case out.Err != nil, v.locked:
+		case out.Err != nil:
 			return nil, rpc.ErrLeaderOnly
 		case v.final:
 			return out.Reply, nil
+		case v.locked:
+			q.countConflict()
+			return nil, rpc.ErrLeaderOnly
 		}
+		q.countConflict()
 	}
 	return nil, rpc.ErrLeaderOnly
 }

@@ -251,7 +251,7 @@ func (sc *Scheduler) handle(l Leader, v *View) ([]space.Op, error) {
 				return nil, err
 			}
 		}
-		v.spans = false
+		v.spans, v.q.conflicts = false, nil // an expiry is no conflict
 		ops, err = sc.attempt(v.q, v)
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/tracing"
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 )
 
 // queuedCall is the state of one handler call. The call joins a queue when it contends for a key.
@@ -35,6 +36,8 @@ type queuedCall struct {
 	held atomic.Pointer[heldMessages]
 	// trace is nil unless the call is sampled.
 	trace *tracing.Call
+	// conflicts is set by a run, until that is counted as lost.
+	conflicts *cost.Meter
 }
 
 // States of a queuedCall.

@@ -29,6 +29,7 @@ func (sc *Scheduler) newCall(ctx context.Context, call *rpc.Invocation) *queuedC
 
 // attempt runs the handler of a call once. The operations have their partitions in Home.
 func (sc *Scheduler) attempt(q *queuedCall, v *View) (ops []space.Op, err error) {
+	q.countConflict()
 	if q.trace == nil {
 		ops, err = sc.cfg.Invoke(q.ctx, q.call, v)
 	} else {
