@@ -2,7 +2,6 @@ package space
 
 import (
 	"errors"
-	"math"
 	"slices"
 	"sort"
 	"sync/atomic"
@@ -20,7 +19,10 @@ var ErrAhead = errors.New("space: position is ahead of this replica (wait for it
 
 const (
 	changelogChunkMin = 4 << 10  // an idle partition costs little
-	changelogChunkMax = 64 << 10 // seeking scans one chunk
+	changelogChunkMax = 64 << 10 // offsets in a chunk have 16 bits
+	// A reader passes fewer than skipFrames frames to find one, unless those of its chunk average under shortFrame bytes.
+	skipFrames = 8
+	shortFrame = 32
 )
 
 // Changelog keeps the recent changes of a partition, encoded, in the order of
@@ -50,9 +52,9 @@ type changeChunk struct {
 	// looks at it.
 	used int
 	lies atomic.Pointer[chunkPlace]
-	// bookmark is the last frame at which a reader has begun: how many frames, in the upper
-	// half, and how many bytes are before it. Who follows the changes need not pass those again.
-	bookmark atomic.Uint64
+	// offsets is a skip table. From its second element on, it has the offset of each frame whose Seq is a multiple of
+	// skipFrames, as far as there is room. The writer sets an element before it publishes that frame.
+	offsets []uint16
 }
 
 // chunkPlace is where the bytes of a chunk are: in buf, or where load reads them from.
@@ -67,19 +69,17 @@ func (c *changeChunk) seek(to Seq) (frames, error) {
 	if err != nil {
 		return frames{}, err
 	}
-	wanted, marked := uint64(to-c.first), c.bookmark.Load()
-	passed, at := marked>>32, marked&math.MaxUint32
-	if passed > wanted {
-		passed, at = 0, 0
+	at, seq := 0, c.first
+	if i := min(c.skipIndex(to), len(c.offsets)-1); i > 0 {
+		at, seq = int(c.offsets[i]), (c.first/skipFrames+Seq(i))*skipFrames
 	}
-	for ; passed < wanted; passed++ {
-		at += uint64(frameLen(b[at:]))
-	}
-	if mark := wanted<<32 | at; mark > marked {
-		c.bookmark.Store(mark)
+	for ; seq < to; seq++ {
+		at += frameLen(b[at:])
 	}
 	return frames{chunk: b, rest: b[at:]}, nil
 }
+
+func (c *changeChunk) skipIndex(seq Seq) int { return int(seq/skipFrames - c.first/skipFrames) }
 
 func (c *changeChunk) bytes() ([]byte, error) {
 	at := c.lies.Load()
@@ -120,9 +120,21 @@ func (l *Changelog) append(c *Change) {
 		chunks := *l.chunks.Load()
 		frame, size = l.recent.frame(chunks[len(chunks)-1].lies.Load().buf, l.room, c)
 	}
+	if l.next%skipFrames == 0 {
+		l.noteOffset()
+	}
 	l.room = l.room[len(frame):]
 	l.size += int64(max(size, len(frame)))
 	l.next++
+}
+
+// noteOffset enters the frame that is being appended into the skip table of its chunk.
+func (l *Changelog) noteOffset() {
+	chunks := *l.chunks.Load()
+	tail := chunks[len(chunks)-1]
+	if i := tail.skipIndex(l.next); i < len(tail.offsets) {
+		tail.offsets[i] = uint16(len(tail.lies.Load().buf) - len(l.room))
+	}
 }
 
 // grow begins a chunk that has room for a frame of some bytes.
@@ -137,7 +149,7 @@ func (l *Changelog) grow(frame int) {
 	if l.recent != nil {
 		*l.recent = recentValues{}
 	}
-	tail := &changeChunk{first: l.next, before: l.size}
+	tail := &changeChunk{first: l.next, before: l.size, offsets: make([]uint16, size/(skipFrames*shortFrame))}
 	tail.lies.Store(&chunkPlace{buf: l.room})
 	// A fresh slice: readers may hold the old one.
 	grown := append(slices.Clip(chunks), tail)

@@ -20,7 +20,7 @@ func TestNoFrameExceedsItsMargin(t *testing.T) {
 	}
 }
 
-// Readers at different places, who set each other's bookmarks, get the changes as they were appended,
+// Readers at different places get the changes as they were appended,
 // whatever their size and wherever the changelog was trimmed.
 func TestReadersAtAnyPlaceGetWhatWasAppended(t *testing.T) {
 	draw := rand.New(rand.NewPCG(1, 2))
