@@ -269,7 +269,8 @@ type sectionWriter struct {
 type counted struct {
 	store.Space
 	defined bool
-	changed bool // to be written again
+	// changed says that its record has to be written again, and redefined that its definition has changed too.
+	changed, redefined bool
 }
 
 // write counts a change, and writes its row unless the same transaction replaces that.
@@ -318,7 +319,7 @@ func (w *sectionWriter) write(c *space.Change, replaced bool) error {
 		if err != nil {
 			return err
 		}
-		sp.Definition, sp.defined, sp.changed = def, true, true
+		sp.Definition, sp.defined, sp.changed, sp.redefined = def, true, true, true
 		return nil
 	case space.Dropped:
 		*sp = counted{}
@@ -347,11 +348,17 @@ func (w *sectionWriter) finish(changes []space.Change, above space.Seq) error {
 	if err := w.writeElements(changes, above); err != nil {
 		return err
 	}
-	for _, sp := range w.spaces {
-		if sp.changed && sp.defined {
-			if err := w.tx.SetSpace(w.partition, w.generation, &sp.Space); err != nil {
-				return err
-			}
+	for id, sp := range w.spaces {
+		var err error
+		switch {
+		case !sp.changed || !sp.defined:
+		case sp.redefined:
+			err = w.tx.SetSpace(w.partition, w.generation, &sp.Space)
+		default:
+			err = w.tx.SetEntries(w.partition, w.generation, id, sp.Entries)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

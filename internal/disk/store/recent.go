@@ -11,7 +11,18 @@ const recentMax = 16 << 10
 // transaction left, and belongs to whoever may run one.
 type recent struct {
 	marks  map[space.PartitionID]Mark
-	spaces map[spaceAt]Space
+	spaces map[spaceAt]*recentSpace
+}
+
+// recentSpace is the record of a space. Most transactions change only its number of entries, so it has the encoded
+// definition too.
+type recentSpace struct {
+	Space
+	definition []byte
+}
+
+func newRecentSpace(s Space) *recentSpace {
+	return &recentSpace{s, space.AppendDefinition(nil, &s.Definition)}
 }
 
 // spaceAt is where the record of a space is.
@@ -22,10 +33,10 @@ type spaceAt struct {
 }
 
 func newRecent() recent {
-	return recent{marks: map[space.PartitionID]Mark{}, spaces: map[spaceAt]Space{}}
+	return recent{marks: map[space.PartitionID]Mark{}, spaces: map[spaceAt]*recentSpace{}}
 }
 
-func (r *recent) keepSpace(at spaceAt, s Space) {
+func (r *recent) keepSpace(at spaceAt, s *recentSpace) {
 	if len(r.spaces) >= recentMax {
 		clear(r.spaces)
 	}
@@ -43,6 +54,7 @@ func (r *recent) committed(tx *Tx) {
 		r.marks[w.partition] = w.mark
 	}
 	for _, w := range tx.spaces {
+		w.space.Entries = w.entries
 		r.keepSpace(w.at, w.space)
 	}
 }
@@ -54,7 +66,8 @@ type (
 		mark      Mark
 	}
 	wroteSpace struct {
-		at    spaceAt
-		space Space
+		at      spaceAt
+		space   *recentSpace
+		entries uint64
 	}
 )

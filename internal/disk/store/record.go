@@ -128,9 +128,12 @@ type Space struct {
 }
 
 func (s *Space) append(dst []byte) []byte {
-	dst = append(dst, recordFormat)
-	dst = binary.AppendUvarint(dst, s.Entries)
-	return space.AppendDefinition(dst, &s.Definition)
+	return space.AppendDefinition(appendSpaceHead(dst, s.Entries), &s.Definition)
+}
+
+// appendSpaceHead appends what the record of a space has before its definition.
+func appendSpaceHead(dst []byte, entries uint64) []byte {
+	return binary.AppendUvarint(append(dst, recordFormat), entries)
 }
 
 func decodeSpace(b []byte) (Space, bool) {

@@ -175,23 +175,46 @@ func (tx *Tx) SetMark(p space.PartitionID, m *Mark) error {
 // Space returns what is known of a space; ok is false if there is none. What its
 // definition refers to must not be changed.
 func (tx *Tx) Space(p space.PartitionID, generation uint8, id space.ID) (s Space, ok bool, err error) {
-	at := spaceAt{p, generation, id}
-	if s, ok = tx.s.writing.recent.spaces[at]; ok {
-		return s, true, nil
+	known, err := tx.recentSpace(spaceAt{p, generation, id})
+	if known == nil {
+		return Space{}, false, err
 	}
-	if s, ok, err = readSpace(tx.s.db, p, generation, id); ok && err == nil {
-		tx.s.writing.recent.keepSpace(at, s)
+	return known.Space, true, nil
+}
+
+// recentSpace returns the record of a space as it was before the transaction, or nil.
+func (tx *Tx) recentSpace(at spaceAt) (*recentSpace, error) {
+	if known := tx.s.writing.recent.spaces[at]; known != nil {
+		return known, nil
 	}
-	return s, ok, err
+	s, ok, err := readSpace(tx.s.db, at.partition, at.generation, at.id)
+	if !ok || err != nil {
+		return nil, err
+	}
+	known := newRecentSpace(s)
+	tx.s.writing.recent.keepSpace(at, known)
+	return known, nil
 }
 
 // SetSpace writes what is known of a space.
 func (tx *Tx) SetSpace(p space.PartitionID, generation uint8, s *Space) error {
-	tx.key = appendSpaceKey(tx.key[:0], kindSpace, p, generation, s.Definition.ID)
-	tx.value = seal(s.append(tx.value[:0]), tx.key)
-	tx.spaces = append(tx.spaces, wroteSpace{
-		spaceAt{p, generation, s.Definition.ID}, Space{Definition: s.Definition.Clone(), Entries: s.Entries},
-	})
+	return tx.setSpace(spaceAt{p, generation, s.Definition.ID}, newRecentSpace(Space{Definition: s.Definition.Clone()}), s.Entries)
+}
+
+// SetEntries is SetSpace for a space that Space has returned, and whose definition the transaction has not changed.
+func (tx *Tx) SetEntries(p space.PartitionID, generation uint8, id space.ID, entries uint64) error {
+	at := spaceAt{p, generation, id}
+	known, err := tx.recentSpace(at)
+	if known == nil {
+		return cmp.Or(err, fmt.Errorf("store: count the entries of space %d, which partition %d does not have", id, p))
+	}
+	return tx.setSpace(at, known, entries)
+}
+
+func (tx *Tx) setSpace(at spaceAt, s *recentSpace, entries uint64) error {
+	tx.key = appendSpaceKey(tx.key[:0], kindSpace, at.partition, at.generation, at.id)
+	tx.value = seal(append(appendSpaceHead(tx.value[:0], entries), s.definition...), tx.key)
+	tx.spaces = append(tx.spaces, wroteSpace{at, s, entries})
 	return tx.batch.Set(tx.key, tx.value, nil)
 }
 
