@@ -2,6 +2,7 @@ package merge
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
@@ -16,7 +17,12 @@ const (
 	minReadBytes = 4 << 10
 	// changeOverhead is about what a change takes besides its key and values.
 	changeOverhead = 64
+	// maxPooledChanges is the capacity above which a read buffer is not reused.
+	maxPooledChanges = 4096
 )
+
+// readBuffers pools the slices into which changelogs are read. Most of their changes are of other spaces, or are copied.
+var readBuffers = sync.Pool{New: func() any { return new([]space.Change) }}
 
 // Log is a partition's changelog as a sink sees it.
 type Log struct {
@@ -30,8 +36,16 @@ type Log struct {
 // have gaps.
 func (l Log) Offer(end *End, after space.Seq, room int) (o Offer, size int, err error) {
 	b := offerBuilder{Log: l, end: end, offer: Offer{Partition: end.Partition, Through: after, Prepared: end.Prepared}}
-	var read []space.Change
+	buffer := readBuffers.Get().(*[]space.Change)
+	read := *buffer
+	defer func() {
+		if *buffer = read[:0]; cap(read) <= maxPooledChanges {
+			clear(read)
+			readBuffers.Put(buffer)
+		}
+	}()
 	for scanned := 0; err == nil && b.offer.Through < end.Last && b.size < room && scanned < maxScanBytes; {
+		clear(read)
 		if read, err = l.Read(read[:0], b.offer.Through, max(room-b.size, minReadBytes)); len(read) == 0 {
 			break
 		}
@@ -59,7 +73,7 @@ type offerBuilder struct {
 func (b *offerBuilder) add(changes []space.Change) error {
 	c := changes[0]
 	command := changes[:min(len(changes), c.More+1)]
-	wanted, err := b.Wants(&c)
+	wanted, err := b.Wants(&changes[0]) // a pointer to the copy would move it to the heap
 	if err != nil {
 		return err
 	}
