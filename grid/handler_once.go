@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
@@ -135,14 +137,30 @@ func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 // prefixed with the lowest numeric {tag} that maps to the call's partition. Every hash slot has
 // such a tag.
 func dedupKey(call *cluster.Invocation, partitions int) []byte {
-	var name []byte
-	for _, part := range []string{call.Unit, call.Handler, string(call.Key), call.ID} {
-		name = wire.AppendString(name, part)
-	}
+	name := make([]byte, 0, 256)
+	name = wire.AppendString(wire.AppendString(name, call.Unit), call.Handler)
+	name = wire.AppendString(wire.AppendBytes(name, call.Key), call.ID)
 	sum := sha256.Sum256(name)
-	for n := int64(0); ; n++ {
-		if tag := strconv.AppendInt(name[:0], n, 10); space.PartitionOf(tag, partitions) == call.Partition {
-			return fmt.Appendf(nil, "{%s}%x", tag, sum[:16])
+	tag := partitionTags(partitions)[call.Partition]
+	return hex.AppendEncode(append(make([]byte, 0, len(tag)+32), tag...), sum[:16])
+}
+
+// lastTags caches the result of partitionTags. A process rarely uses grids of different sizes.
+var lastTags atomic.Pointer[[]string]
+
+// partitionTags returns the lowest numeric {tag} of each partition.
+func partitionTags(partitions int) []string {
+	if tags := lastTags.Load(); tags != nil && len(*tags) == partitions {
+		return *tags
+	}
+	tags := make([]string, partitions)
+	for n, missing := 0, partitions; missing > 0; n++ {
+		number := strconv.Itoa(n)
+		if p := space.PartitionOf([]byte(number), partitions); tags[p] == "" {
+			tags[p] = "{" + number + "}"
+			missing--
 		}
 	}
+	lastTags.Store(&tags)
+	return tags
 }

@@ -36,7 +36,7 @@ func (tx *Tx) CheckConstraints() error {
 
 // checkLimits is Definition.CheckLimits for fields. If a constraint refuses them too, it returns that error, which has a name.
 func checkLimits(def *space.Definition, key, fields []byte) error {
-	err := def.CheckLimits(key, Fields, fields)
+	err := constraint.CheckLimits(def, key, fields)
 	if err != nil {
 		return cmp.Or(constraint.CheckEntry(def, key, private.Space.Completed(def, nil, fields)), err)
 	}

@@ -63,8 +63,8 @@ type groupReader interface {
 
 // localTxBuffer is pooled storage for the first entries of a handler's transaction.
 type localTxBuffer struct {
-	entries [4]txEntry
-	order   [4]*txEntry
+	entries [fewKeys]txEntry
+	order   [fewKeys]*txEntry
 }
 
 var localTxBuffers = sync.Pool{New: func() any { return new(localTxBuffer) }}

@@ -78,7 +78,10 @@ func (c *entryCheck) problem(fields []byte) string {
 	if c.Kind == NotNull && (!present || msgp.KindOf(v) == msgp.Nil) {
 		return "has no value in field " + c.Fields[0]
 	}
-	if text := spelling(v); c.Kind == MaxLength && len(text) > c.Length && utf8.RuneCount(text) > c.Length {
+	if c.Kind != MaxLength {
+		return ""
+	}
+	if text := spelling(v); len(text) > c.Length && utf8.RuneCount(text) > c.Length {
 		return fmt.Sprintf("has %d characters in field %s, which holds at most %d", utf8.RuneCount(text), c.Fields[0], c.Length)
 	}
 	return ""

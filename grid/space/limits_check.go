@@ -22,7 +22,11 @@ const limitHint = "nothing was written; correct the value, or alter the column"
 // CheckLimits returns the error with which a partition would refuse to store a value under a key because of
 // Source.Limits, or nil. The error is an *Error of CodeInvalid.
 func (d *Definition) CheckLimits(key []byte, kind Kind, value []byte) error {
-	if detail := exceededLimit(d, d.Source.Limits.List(), key, kind, value); detail != "" {
+	return d.checkLimits(d.Source.Limits.List(), key, kind, value)
+}
+
+func (d *Definition) checkLimits(limits []Limit, key []byte, kind Kind, value []byte) error {
+	if detail := exceededLimit(d, limits, key, kind, value); detail != "" {
 		return &Error{Code: CodeInvalid, Detail: detail, Hint: limitHint}
 	}
 	return nil

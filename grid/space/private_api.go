@@ -55,6 +55,10 @@ func (privateAPI) PatchOp(d *Definition, e *Entry, patches []columnrule.Patch) O
 	return d.patchOp(e, patches)
 }
 
+func (privateAPI) CheckLimits(d *Definition, limits []Limit, key, fields []byte) error {
+	return d.checkLimits(limits, key, KindFields, fields)
+}
+
 func (privateAPI) Completed(d *Definition, before, value []byte) []byte {
 	return d.completed(before, value)
 }

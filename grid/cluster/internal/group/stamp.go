@@ -155,13 +155,14 @@ func (l *Leadership) DrawStamps(ctx context.Context, subs []rpc.Submission) (Sta
 	if !spaces.Sinks {
 		return Stamps{}, nil
 	}
-	var c space.Command
+	c := decodedCommands.Get().(*space.Command)
+	defer releaseDecoded(c)
 	s := Stamps{needs: make([]stampNeed, len(subs)), at: time.Now(), calm: math.MaxInt64}
 	for i := range subs {
-		if subs[i].Partition == Itself || space.DecodeCommand(&c, subs[i].Command) != nil || len(c.Ops) == 0 {
+		if subs[i].Partition == Itself || space.DecodeCommand(c, subs[i].Command) != nil || len(c.Ops) == 0 {
 			continue
 		}
-		if s.needs[i] = spaces.need(&c); s.needs[i] == freshStamp {
+		if s.needs[i] = spaces.need(c); s.needs[i] == freshStamp {
 			continue
 		}
 		left := l.calmIn(spaces, subs[i].Partition, s.at)
@@ -180,6 +181,16 @@ func (l *Leadership) DrawStamps(ctx context.Context, subs []rpc.Submission) (Sta
 		}
 	}
 	return s, nil
+}
+
+// decodedCommands pools the commands that DrawStamps decodes into, because an operation has about 250 bytes.
+var decodedCommands = sync.Pool{New: func() any { return new(space.Command) }}
+
+func releaseDecoded(c *space.Command) {
+	if cap(c.Ops) <= PrefetchOps {
+		clear(c.Ops[:cap(c.Ops)])
+		decodedCommands.Put(c)
+	}
 }
 
 // calmIn returns for how long after now nothing ends in the ordered spaces of a partition.

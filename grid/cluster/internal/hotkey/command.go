@@ -14,8 +14,9 @@ import (
 // A run's operations have their partition in the field Home until they are encoded. If all are for the call's home,
 // they are an ordinary command. Otherwise they are a one-phase commit: see space.ApplyOnePhase.
 
-// maxPooledOps is the number of operations above which a commandBuffer is not reused.
-const maxPooledOps = 64
+// usualOps is the number of operations for which a new commandBuffer has room. One that has had more than maxPooledOps
+// is not reused.
+const usualOps, maxPooledOps = 8, 256
 
 // commandBuffer is reusable memory for building commands. An operation has about 250 bytes, so these slices would be
 // most of what a call allocates.
@@ -27,11 +28,14 @@ type commandBuffer struct {
 	parts   []space.Part
 }
 
-var commandBuffers = sync.Pool{New: func() any { return &commandBuffer{run: make([]space.Op, 0, 8)} }}
+var commandBuffers = sync.Pool{New: func() any { return &commandBuffer{run: make([]space.Op, 0, usualOps)} }}
 
 // release returns a buffer to the pool. The handler that has used it must have returned.
 func (b *commandBuffer) release() {
 	if max(cap(b.ops), cap(b.decoded)) <= maxPooledOps {
+		if cap(b.run) < len(b.ops) { // the run has outgrown it, and the next one probably would too
+			b.run = make([]space.Op, 0, 2*len(b.ops))
+		}
 		clear(b.run[:cap(b.run)])
 		clear(b.decoded[:cap(b.decoded)])
 		clear(b.ops)
