@@ -11,12 +11,14 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/internal/proof/apps/concert"
+	"github.com/spacegrid/spacegrid/internal/proof/apps/shop"
+	"github.com/spacegrid/spacegrid/internal/proof/apps/tpcc"
 	"github.com/spacegrid/spacegrid/internal/proof/apps/workload"
 )
 
 // All returns every workload.
 func All() []*workload.Workload {
-	return concert.Workloads()
+	return append(concert.Workloads(), shop.Workload(), tpcc.Workload())
 }
 
 // Names returns the names of all workloads.

@@ -81,7 +81,7 @@ func (s *buyerSession) Answered(status int, body []byte) bool {
 		s.held[len(s.held)-1].paid = status == http.StatusOK && p.buyer%buyersCycle != declinedBuyer
 		return status == http.StatusOK || status == http.StatusNotFound // the hold may have ended
 	case status == http.StatusOK:
-		p.order = int64(workload.Field(body, `"id":`))
+		p.order = workload.Field(body, "id")
 		s.held, s.pays = append(s.held, *p), s.paying && p.buyer%buyersCycle != leavingBuyer
 		return p.order > 0
 	default:

@@ -70,8 +70,10 @@ type Server struct {
 
 // Serve runs an application until ctx ends or a task fails. GET /readyz succeeds once the pool is full.
 func Serve(ctx context.Context, a Application, c Config) error {
-	// A plan that was cached while a table was still small would go on scanning it, so sequential scans are off.
-	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s pool_max_conns=%d pool_min_conns=%[2]d enable_seqscan=off jit=off", c.DSN, c.Pool))
+	// A plan that was cached while a table was still small would go on scanning it, so sequential scans are off. No
+	// statement gains from being planned for its arguments.
+	const planner = "enable_seqscan=off jit=off plan_cache_mode=force_generic_plan"
+	pool, err := pgxpool.New(ctx, fmt.Sprintf("%s %s pool_max_conns=%d pool_min_conns=%[3]d", c.DSN, planner, c.Pool))
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}

@@ -27,12 +27,12 @@ func (t *Text) Int(n int64) *Text {
 	return t
 }
 
-// Field returns the first number in a JSON text that follows a name, given as `"name":`. The number may be quoted, as
-// decimals are. It returns 0 if there is none. Searching costs the load generator far less than decoding.
-func Field(body []byte, name string) float64 {
-	_, rest, _ := bytes.Cut(body, []byte(name))
-	rest = bytes.TrimLeft(rest, ` "`)
-	n, _ := strconv.ParseFloat(string(rest[:max(0, bytes.IndexAny(rest, `",}`))]), 64)
+// Field returns the integer in the first field of a JSON text that has a name, or 0 if there is none. Searching costs the
+// load generator far less than decoding.
+func Field(body []byte, name string) int64 {
+	_, rest, _ := bytes.Cut(body, []byte(`"`+name+`"`))
+	rest = bytes.TrimLeft(rest, " :")
+	n, _ := strconv.ParseInt(string(rest[:max(0, bytes.IndexAny(rest, ",}"))]), 10, 64)
 	return n
 }
 
