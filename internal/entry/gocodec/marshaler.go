@@ -13,6 +13,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -185,6 +186,9 @@ func (p *Plan) appendMarshaled(dst []byte, v reflect.Value, depth int) ([]byte, 
 
 // marshaled returns what the marshaler of v, or that of its form, makes of it.
 func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
+	if p.numeric && p.form == Default && p.writes == byBinary && holdsHugeExponent(v) { // it could not be read back
+		return nil, unstorable(errHugeExponent)
+	}
 	var b []byte
 	var err error
 	switch p.form {
@@ -328,8 +332,10 @@ func (p *Plan) readMarshaled(b []byte, v reflect.Value) (rest []byte, done bool,
 	if p.kind == kindMap && v.IsNil() && p.reads != byLibrary {
 		v.Set(reflect.MakeMap(p.goType))
 	}
-	switch err := guarded(unmarshal); {
+	switch err := p.withNumberLimit(value, v, unmarshal); {
 	case err == nil:
+	case errors.Is(err, errHugeExponent):
+		return nil, true, &fieldFailure{code: space.CodeRange, detail: err.Error()}
 	case p.form == JSON && isEmptyMap(value):
 		v.SetZero() // releases up to 0.4.6 stored {} for such a type
 	case p.reads == byKind && p.form == Default && p.coerced(value) != nil:

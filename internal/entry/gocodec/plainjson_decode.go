@@ -17,8 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
-// maxNumberBytes limits the text of a Go decimal or big integer. Its exponent has at most three digits: such a type
-// reads 1e999999999 at once, and then needs a gigabyte to write it.
+// maxNumberBytes limits the text of a Go decimal or big integer in plain JSON. See also maxExponent.
 const maxNumberBytes = 1 << 10
 
 // longIntegerDigits is the length of 2^64.
@@ -196,22 +195,6 @@ func (p *Plan) checkNumber(value []byte) *fieldFailure {
 		return &fieldFailure{code: space.CodeRange, detail: fmt.Sprintf("a number has at most %d characters, and an exponent below 1000", maxNumberBytes)}
 	}
 	return nil
-}
-
-// hasHugeExponent reports whether any exponent in the text of a number has four digits or more. It uses no regular
-// expression, because every client program would then link that package.
-func hasHugeExponent(text []byte) bool {
-	for {
-		at := bytes.IndexAny(text, "eEpP")
-		if at < 0 {
-			return false
-		}
-		text = text[at+1:]
-		digits := bytes.TrimLeft(text, "+-0_")
-		if len(digits)-len(bytes.TrimLeft(digits, "0123456789_")) > 3 {
-			return true
-		}
-	}
 }
 
 func (p *Plan) fromPlainList(dst, list []byte) (_ []byte, failed *fieldFailure) {
