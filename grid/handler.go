@@ -164,7 +164,7 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 func (h *handlerRegistry) hostWrites(g *Grid) {
 	h.grid.Store(g)
 	h.write.Store(new(sync.OnceValue(func() *hostedHandler {
-		return g.hostHandler(access.WriteUnit, checked.Handler, writeHandler{g.unguarded})
+		return g.hostHandler(access.WriteUnit, checked.Handler, writeHandler{g.unguarded, g.gate != nil})
 	})))
 	h.host.Expect(access.WriteUnit, false)
 }

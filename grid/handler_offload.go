@@ -126,7 +126,7 @@ func (h *hostedHandler) permit(ctx context.Context, who *access.Who, result *wor
 	}
 	if who != nil {
 		check := who.Checker(state)
-		if err := check.Ops(result.Ops); err != nil {
+		if err := check.Commit(result.Ops); err != nil {
 			return err
 		}
 	}

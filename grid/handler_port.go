@@ -83,7 +83,7 @@ func (h *handlerRegistry) invokePort(ctx context.Context, call *cluster.Invocati
 	ops := s.command(true)
 	if who := port.Who; who != nil {
 		check := who.Checker(h.grid.Load().unguarded.State())
-		err = cmp.Or(err, check.Ops(ops))
+		err = cmp.Or(err, check.Commit(ops))
 	}
 	switch writes := slices.ContainsFunc(ops, opWrites); {
 	case errors.Is(err, access.ErrDenied):

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/checked"
@@ -16,7 +17,10 @@ import (
 
 // writeHandler is the member's side of package checked: it runs the operations of a command in a transaction, so that the
 // constraints are checked, and responds with the reply that a partition would give.
-type writeHandler struct{ router *cluster.Router }
+type writeHandler struct {
+	router  *cluster.Router
+	secured bool // its caller may have no right to the entries that the actions of foreign keys reach
+}
 
 func (h writeHandler) Serve(ctx context.Context, txn *Txn, request []byte) ([]byte, error) {
 	var c space.Command
@@ -39,6 +43,9 @@ func (h writeHandler) Serve(ctx context.Context, txn *Txn, request []byte) ([]by
 		refused, ok := errors.AsType[*space.Error](err)
 		if !ok || tx.broken != nil || tx.conflict != nil {
 			return nil, err
+		}
+		if h.secured {
+			refused = withoutOtherKeys(refused, tx, c.Ops)
 		}
 		tx.dropWrites()
 		reply = checked.Aborted(len(c.Ops), failed, refused)
@@ -71,6 +78,20 @@ func (h writeHandler) run(tx *Tx, c *space.Command) (reply space.Reply, failed i
 		}
 	}
 	return reply, -1, nil
+}
+
+// withoutOtherKeys returns an error that quotes no key of the transaction but those of its caller's operations.
+func withoutOtherKeys(err *space.Error, tx *Tx, ops []space.Op) *space.Error {
+	redacted := *err
+	for _, x := range tx.order {
+		if slices.ContainsFunc(ops, func(o space.Op) bool { return o.Space == x.key.space && string(o.Key) == x.key.key }) {
+			continue
+		}
+		for _, quoted := range []string{fmt.Sprintf("entry %q", x.entry.Key), fmt.Sprintf("entry %.128q", x.entry.Key)} {
+			redacted.Detail = strings.ReplaceAll(redacted.Detail, quoted, "an entry")
+		}
+	}
+	return &redacted
 }
 
 // blamed returns the first write whose key an error quotes, or else the first operation.

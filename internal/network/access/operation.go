@@ -3,7 +3,6 @@ package access
 import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
-	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // OpRule is what an operation takes.
@@ -54,13 +53,23 @@ type Checker struct {
 	id    space.ID // of the last operation
 	name  string
 	whole Right
+	// checked has the reservations that the operations being checked validate. It is nil until one of them is met.
+	checked map[string]struct{}
 }
 
 // Checker returns a Checker with the rights that w has now.
 func (w *Who) Checker(spaces Spaces) Checker { return Checker{who: w, pass: w.Pass(), spaces: spaces} }
 
-// Ops returns the first refusal of any of the operations.
+// Ops returns the first refusal of any of a command's operations.
 func (c *Checker) Ops(ops []space.Op) error {
+	return c.ops(ops, len(ops) > 0 && ops[0].Code == space.OpPrepare)
+}
+
+// Commit is Ops for the checks and writes of a transaction that are not a command yet.
+func (c *Checker) Commit(ops []space.Op) error { return c.ops(ops, true) }
+
+func (c *Checker) ops(ops []space.Op, commits bool) error {
+	c.checked = nil
 	for i := range ops {
 		o := &ops[i]
 		rule := OpRules[o.Code]
@@ -75,6 +84,8 @@ func (c *Checker) Ops(ops []space.Op) error {
 		case !rule.Right.IsLevel():
 			err = c.who.Check(Need{Right: rule.Right})
 		case o.Space == c.id && rule.Right <= c.whole:
+		case rule.Keyed && c.reservedIn(rule.Right, o.Space, o.Key) != nil:
+			err = c.reservationOp(ops, i, rule.Right, commits)
 		case rule.Keyed, o.Code == space.OpClaim && Keyed(o.Code, c.nameOf(o.Space)):
 			err = c.Key(rule.Right, o.Space, o.Key)
 		default:
@@ -116,9 +127,6 @@ func (c *Checker) Key(level Right, id space.ID, key []byte) error {
 	}
 	if level <= c.whole {
 		return nil
-	}
-	if c.name == private.ReservationSpace {
-		return c.reservation(level, key)
 	}
 	return c.who.Check(Need{Right: level, Name: c.name, Key: key})
 }

@@ -34,10 +34,14 @@ func (c caller) while(ctx context.Context, check func() error, run func(context.
 
 // all returns a check of the operations of several commands.
 func (c caller) all(commands ...[]space.Op) func() error {
+	return c.each((*access.Checker).Ops, commands)
+}
+
+func (c caller) each(permit func(*access.Checker, []space.Op) error, commands [][]space.Op) func() error {
 	return func() error {
 		check := c.checker()
 		for _, ops := range commands {
-			if err := check.Ops(ops); err != nil {
+			if err := permit(&check, ops); err != nil {
 				return err
 			}
 		}
@@ -77,12 +81,17 @@ func (g *Guard) Do(ctx context.Context, calls []*router.Call) {
 		commands[i] = call.Ops
 	}
 	refused, _ := c.while(ctx, c.all(commands...), func(ctx context.Context) { g.router.Do(ctx, calls) })
-	if refused != nil {
-		for _, call := range calls {
+	check := c.checker()
+	for _, call := range calls {
+		if refused != nil {
 			call.Err = refused
+		} else if isLockRequest(call.Ops) {
+			check.WithholdHolders(call.Ops, &call.Reply)
 		}
 	}
 }
+
+func isLockRequest(ops []space.Op) bool { return len(ops) > 0 && ops[0].Code == space.OpLock }
 
 // Wait ends when the right does. What was granted until then is handed over.
 func (g *Guard) Wait(ctx context.Context, call *router.Call) {
@@ -119,7 +128,7 @@ func (g *Guard) Transact(ctx context.Context, parts []*router.TxnPart) (err erro
 	for i, p := range parts {
 		commands[i] = p.Ops
 	}
-	refused, _ := c.while(ctx, c.all(commands...), func(ctx context.Context) { err = g.router.Transact(ctx, parts) })
+	refused, _ := c.while(ctx, c.each((*access.Checker).Commit, commands), func(ctx context.Context) { err = g.router.Transact(ctx, parts) })
 	return cmp.Or(refused, err)
 }
 
@@ -133,29 +142,43 @@ func (g *Guard) TxnStatus(ctx context.Context, ref router.TxnRef) (bool, error) 
 
 // Read refuses all lookups if it refuses one.
 func (g *Guard) Read(ctx context.Context, level rpc.Level, lookups []*router.Lookup) {
-	if c, isUser := g.callerOf(ctx); isUser {
-		check := c.checker()
-		for _, l := range lookups {
-			if err := check.Key(access.Read, l.Space, l.Key); err != nil {
-				for _, l := range lookups {
-					l.Err = err
-				}
-				return
+	c, isUser := g.callerOf(ctx)
+	if !isUser {
+		g.router.Read(ctx, level, lookups)
+		return
+	}
+	check := c.checker()
+	for _, l := range lookups {
+		if err := check.Lookup(l.Space, l.Key); err != nil {
+			for _, l := range lookups {
+				l.Err = err
 			}
+			return
 		}
 	}
 	g.router.Read(ctx, level, lookups)
+	for _, l := range lookups {
+		if err := check.Found(l.Space, l.Key, l.Found.Entry.Value); err != nil {
+			l.Found, l.Err = rpc.Found{}, err
+		}
+	}
 }
 
 // ReadSettled takes the right to read the key.
 func (g *Guard) ReadSettled(ctx context.Context, get rpc.Get) (rpc.Found, error) {
-	if c, isUser := g.callerOf(ctx); isUser {
-		check := c.checker()
-		if err := check.Key(access.Read, get.Space, get.Key); err != nil {
-			return rpc.Found{}, err
-		}
+	c, isUser := g.callerOf(ctx)
+	if !isUser {
+		return g.router.ReadSettled(ctx, get)
 	}
-	return g.router.ReadSettled(ctx, get)
+	check := c.checker()
+	if err := check.Lookup(get.Space, get.Key); err != nil {
+		return rpc.Found{}, err
+	}
+	found, err := g.router.ReadSettled(ctx, get)
+	if refused := check.Found(get.Space, get.Key, found.Entry.Value); refused != nil {
+		return rpc.Found{}, refused
+	}
+	return found, err
 }
 
 // Match finds only what the caller may read.

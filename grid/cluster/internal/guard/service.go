@@ -115,18 +115,33 @@ func (s *service) Read(ctx context.Context, g control.GroupID, level rpc.Level, 
 	}
 	check := s.checker()
 	for i := range gets {
-		err := check.Key(access.Read, gets[i].Space, gets[i].Key)
+		err := check.Lookup(gets[i].Space, gets[i].Key)
 		switch {
 		case err == nil:
 		case i > 0: // the rest is asked for again
-			return s.inner.Read(ctx, g, level, gets[:i])
+			return s.readAllowed(ctx, &check, g, level, gets[:i])
 		case errors.Is(err, space.ErrNoSpace):
 			return []rpc.Found{{Code: space.CodeNoSpace}}, nil
 		default:
 			return nil, err
 		}
 	}
-	return s.inner.Read(ctx, g, level, gets)
+	return s.readAllowed(ctx, &check, g, level, gets)
+}
+
+// readAllowed makes reads that have passed their check. Its answer ends before the first result that the user may not see.
+func (s *service) readAllowed(ctx context.Context, check *access.Checker, g control.GroupID, level rpc.Level, gets []rpc.Get) ([]rpc.Found, error) {
+	found, err := s.inner.Read(ctx, g, level, gets)
+	for i := range found {
+		switch refused := check.Found(gets[i].Space, gets[i].Key, found[i].Entry.Value); {
+		case refused == nil:
+		case i > 0:
+			return found[:i], err
+		default:
+			return nil, refused
+		}
+	}
+	return found, err
 }
 
 func (s *service) Match(ctx context.Context, g control.GroupID, level rpc.Level, q rpc.Match) (rpc.Matched, error) {

@@ -44,7 +44,7 @@ func (c caller) snapshot(ctx context.Context, q *snapshot.Request, ask askSnapsh
 			err = cmp.Or(err, c.whole(ctx, access.Read, id))
 		}
 	case snapshot.OpGet, snapshot.OpElements:
-		err = c.mayGet(ctx, q.Keys)
+		return c.getFromSnapshot(ctx, q, ask)
 	case snapshot.OpClaims:
 		err = cmp.Or(err, c.whole(ctx, access.Read, q.Space))
 	case snapshot.OpScan:
@@ -67,6 +67,21 @@ func (c caller) readsSomething() bool {
 	return false
 }
 
+func (c caller) getFromSnapshot(ctx context.Context, q *snapshot.Request, ask askSnapshot) (*snapshot.Reply, error) {
+	if err := c.mayGet(ctx, q.Keys); err != nil {
+		return nil, err
+	}
+	r, err := ask(q)
+	check := c.checker()
+	for i := 0; err == nil && i < min(len(r.Found), len(q.Keys)); i++ {
+		err = check.Found(q.Keys[i].Space, q.Keys[i].Key, r.Found[i].Value)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
 func (c caller) mayGet(ctx context.Context, keys []snapshot.Key) error {
 	for _, k := range keys {
 		if err := c.meet(ctx, k.Space); err != nil {
@@ -75,7 +90,7 @@ func (c caller) mayGet(ctx context.Context, keys []snapshot.Key) error {
 	}
 	check := c.checker()
 	for _, k := range keys {
-		if err := check.Key(access.Read, k.Space, k.Key); err != nil {
+		if err := check.Lookup(k.Space, k.Key); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ func (s *service) Submit(ctx context.Context, g control.GroupID, subs []rpc.Subm
 	outs := make([]rpc.Outcome, len(subs))
 	passed := make([]rpc.Submission, 0, len(subs))
 	var waiting []waiter
+	var lockRequests []int // their places in subs
 	var c space.Command
 	check := s.checker()
 	for i, sub := range subs {
@@ -31,6 +32,9 @@ func (s *service) Submit(ctx context.Context, g control.GroupID, subs []rpc.Subm
 			c.Ops[0].Target = s.Owner()
 			sub.Command, waiting = c.Append(nil), append(waiting, newWaiter(sub.Partition, &c))
 		}
+		if isLockRequest(c.Ops) {
+			lockRequests = append(lockRequests, i)
+		}
 		passed = append(passed, sub)
 	}
 	if len(passed) == 0 {
@@ -42,7 +46,19 @@ func (s *service) Submit(ctx context.Context, g control.GroupID, subs []rpc.Subm
 			outs[i], answers = answers[0], answers[1:]
 		}
 	}
+	for _, i := range lockRequests {
+		withholdHolders(&check, subs[i].Command, &outs[i])
+	}
 	return outs
+}
+
+// withholdHolders is Checker.WithholdHolders for an encoded request and its outcome.
+func withholdHolders(check *access.Checker, command []byte, out *rpc.Outcome) {
+	var c space.Command
+	reply, err := space.DecodeReply(out.Reply)
+	if errors.Join(out.Err, err, space.DecodeCommand(&c, command)) == nil && check.WithholdHolders(c.Ops, &reply) {
+		out.Reply = reply.Append(nil)
+	}
 }
 
 // admit decodes a command into c and checks it.
