@@ -88,10 +88,9 @@ func (g *appGrid) launch(name, role, httpAddr string, flags func(dir string) []s
 	return p, nil
 }
 
+func (g *appGrid) checkRunning() error { return checkRunning(g.processes...) }
+
 func (g *appGrid) drain(ctx context.Context) error {
-	if err := checkRunning(g.processes...); err != nil {
-		return err
-	}
 	err := awaitEmpty(ctx, g.workload.GridQueues, func(name string) (bool, error) {
 		queue, err := jobs.Open(ctx, g.client, name)
 		if err != nil {

@@ -33,9 +33,11 @@ func (p *appPeer) start(ctx context.Context) ([]string, error) {
 	return addrs, started.await(ctx, func(ctx context.Context) error { return p.server.get(ctx, "/readyz", io.Discard) })
 }
 
+func (p *appPeer) checkRunning() error { return checkRunning(p.server) }
+
 func (p *appPeer) drain(ctx context.Context) error {
 	return awaitEmpty(ctx, p.workload.PeerQueues, func(table string) (waiting bool, err error) {
-		if err := checkRunning(p.server); err != nil {
+		if err := p.checkRunning(); err != nil {
 			return false, err
 		}
 		err = p.db.conn.QueryRow(ctx, "SELECT EXISTS (TABLE "+table+")").Scan(&waiting)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"time"
@@ -33,6 +34,8 @@ const (
 type appServers interface {
 	// start returns when they serve, with the addresses of the application's routes.
 	start(ctx context.Context) (addrs []string, err error)
+	// checkRunning fails if one has ended.
+	checkRunning() error
 	// drain returns when all jobs and timers have run, and the tables have every acknowledged write.
 	drain(ctx context.Context) error
 	// catchUp returns when the work that follows a write to the tables has ended too.
@@ -48,7 +51,9 @@ type appTrial struct {
 	db       *appDatabase
 	servers  appServers
 	profiles saleProfiler
+	addrs    []string
 	users    workload.Users
+	seeds    *rand.Rand // of the connections
 	conns    []*workload.Conn
 }
 
@@ -65,7 +70,7 @@ func (c *appCell) measure(ctx context.Context, turn int) (run AppRun, err error)
 	return run, t.check(ctx)
 }
 
-// start fills the tables, starts the servers, and connects once they are idle.
+// start fills the tables, starts the servers, and returns once they are idle.
 func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, appStepTimeout)
 	defer cancel()
@@ -77,8 +82,7 @@ func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 	if t.servers = g; !t.side.isGrid() {
 		t.servers = &appPeer{appCell: t.appCell, db: t.db}
 	}
-	addrs, err := t.servers.start(ctx)
-	if err != nil {
+	if t.addrs, err = t.servers.start(ctx); err != nil {
 		return err
 	}
 	if t.side.isGrid() {
@@ -88,14 +92,7 @@ func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 		return err
 	}
 	t.users = t.workload.Users(size)
-	for i := range t.cfg.Load.Clients {
-		seed := (t.cfg.Load.Seed+uint64(turn))*clientsMax + uint64(i)
-		conn, err := workload.Dial(ctx, addrs[i%len(addrs)], t.users.Session(seed), seed)
-		if err != nil {
-			return err
-		}
-		t.conns = append(t.conns, conn)
-	}
+	t.seeds = rand.New(rand.NewPCG(t.cfg.Load.Seed+uint64(turn), 0))
 	return nil
 }
 
@@ -137,11 +134,11 @@ func coresBetween(first, last cpuSample) float64 {
 // run warms up and measures. The measurement begins and ends without a backlog, so it has all the work of its requests and
 // none of others.
 func (t *appTrial) run(ctx context.Context) (run AppRun, err error) {
-	defer context.AfterFunc(ctx, t.disconnect)()
-	if t.cfg.Load.Warmup > 0 {
-		if _, err := t.offer(ctx, t.cfg.Load.Warmup); err != nil {
-			return run, fmt.Errorf("warm-up: %w", err)
-		}
+	if err := t.warmUp(ctx); err != nil {
+		return run, fmt.Errorf("warm-up: %w", err)
+	}
+	if err := t.connect(ctx); err != nil {
+		return run, err
 	}
 	if err := t.profiles.saveAllocations(ctx, "allocs-base"); err != nil {
 		return run, err
@@ -167,16 +164,43 @@ func (t *appTrial) run(ctx context.Context) (run AppRun, err error) {
 	return run, t.profiles.saveAllocations(ctx, "allocs")
 }
 
+func (t *appTrial) warmUp(ctx context.Context) error {
+	if t.cfg.Load.Warmup == 0 {
+		return nil
+	}
+	err := t.connect(ctx)
+	if err == nil {
+		_, err = t.offer(ctx, t.cfg.Load.Warmup)
+	}
+	return err
+}
+
+// connect replaces the connections and their sessions, since a server may have closed idle ones during a drain, and a
+// session's hold may have ended. Only the first connections of a run check request ids, which takes requests that are not counted.
+func (t *appTrial) connect(ctx context.Context) error {
+	first := t.conns == nil
+	t.disconnect()
+	t.conns = nil
+	for i := range t.cfg.Load.Clients {
+		seed := t.seeds.Uint64()
+		conn, err := workload.Dial(ctx, t.addrs[i%len(t.addrs)], t.users.Session(seed), seed)
+		if err != nil {
+			return err
+		}
+		conn.CheckID, t.conns = first, append(t.conns, conn)
+	}
+	return nil
+}
+
 // offer sends requests for some time, and then waits for the work that they have left behind.
 func (t *appTrial) offer(ctx context.Context, d time.Duration) (run AppRun, err error) {
+	defer context.AfterFunc(ctx, t.disconnect)()
 	l, began := t.cfg.Load, time.Now()
 	l.Warmup, l.Duration = -1, d
 	result, err := Run(ctx, Workload{Keys: 1}, l, func(_ context.Context, i int) (Client, error) {
-		c := t.conns[i]
-		c.Answered, c.Refused, c.Retries = 0, 0, 0
-		return appClient{c}, c.SetDeadline(began.Add(d + 2*appGrace))
+		return appClient{t.conns[i]}, t.conns[i].SetDeadline(began.Add(d + appGrace + time.Second))
 	})
-	if err != nil {
+	if err := errors.Join(err, t.servers.checkRunning()); err != nil {
 		return run, err
 	}
 	if result.Unanswered > 0 {
@@ -196,7 +220,7 @@ func (t *appTrial) offer(ctx context.Context, d time.Duration) (run AppRun, err 
 	return run, t.servers.catchUp(ctx)
 }
 
-// appClient makes a connection a Client, which outlives one Run.
+// appClient makes a connection a Client. The trial closes it, so that closing is not measured.
 type appClient struct{ conn *workload.Conn }
 
 func (c appClient) Do(ctx context.Context, _ []Op) (Outcome, error) { return Outcome{}, c.conn.Do(ctx) }

@@ -8,9 +8,9 @@
 // inside this process, [Replicated] a cluster of three, [Takes] consumers of a
 // space that grows, [Pump] the way of changes into databases, [ColdStart] members
 // that have only their stores, [Views] views and eventual spaces, [Transact] and
-// [TPCB] transactions, [Scale] a sale on more and more processes, and [Compare]
-// puts the figures of Spacegrid and of a peer side by side, measured in turns
-// in the same run on the same machine.
+// [TPCB] transactions, [Scale] a sale on more and more processes, [App] whole
+// applications beside PostgreSQL, and [Compare] puts the figures of Spacegrid and
+// of a peer side by side, measured in turns in the same run on the same machine.
 //
 // # Promises
 //

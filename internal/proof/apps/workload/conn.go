@@ -35,15 +35,17 @@ type Conn struct {
 	// Answered counts the requests with a final response, and Refused those of them with another status than 200. Retries
 	// counts the responses after which a request was repeated.
 	Answered, Refused, Retries int64
+	// CheckID makes Do send the next write that succeeds again. It must get the same response, so an implementation that
+	// ignores request ids cannot pass.
+	CheckID bool
 
-	session  Session
-	conn     net.Conn
-	in       *bufio.Reader
-	keys     *rand.Rand
-	request  Request
-	out      Text
-	body     []byte
-	repeated bool // a request has been sent twice, to check its id
+	session Session
+	conn    net.Conn
+	in      *bufio.Reader
+	keys    *rand.Rand
+	request Request
+	out     Text
+	body    []byte
 }
 
 // Dial connects. Connections with different seeds draw different request ids.
@@ -59,8 +61,7 @@ func Dial(ctx context.Context, addr string, s Session, seed uint64) (*Conn, erro
 func (c *Conn) SetDeadline(t time.Time) error { return c.conn.SetDeadline(t) }
 
 // Do sends the session's next request, and repeats it with the same id until its outcome is known. A response that the
-// application may not give is an error. The first write that succeeds is sent again and must get the same response, so an
-// implementation that ignores request ids cannot pass.
+// application may not give is an error.
 func (c *Conn) Do(ctx context.Context) error {
 	r := &c.request
 	r.Target, r.User, r.Body = r.Target[:0], r.User[:0], r.Body[:0]
@@ -78,7 +79,7 @@ func (c *Conn) Do(ctx context.Context) error {
 	c.Answered++
 	if status != http.StatusOK {
 		c.Refused++
-	} else if !c.repeated && len(r.Body) > 0 {
+	} else if c.CheckID && len(r.Body) > 0 {
 		return c.repeat(ctx)
 	}
 	return nil
@@ -157,7 +158,7 @@ func (c *Conn) receive() (status int, err error) {
 }
 
 func (c *Conn) repeat(ctx context.Context) error {
-	c.repeated = true
+	c.CheckID = false
 	first := bytes.Clone(c.body)
 	status, err := c.send(ctx)
 	if err == nil && !bytes.Equal(first, c.body) {

@@ -91,6 +91,14 @@ func data() []Suite {
 			steps: runs(proof(chaos+"transactions", "", "-benchtime 1x -count=3").bench("HandlersWithQuota")),
 		},
 		{
+			Name: "app-bench", About: "whole applications over HTTP, on a grid and on PostgreSQL alone; then the database's time at 1,000 sales a second",
+			Kind: Benchmark, Needs: []Need{postgres}, Quiet: true, Usual: 30 * minute, Builds: binary,
+			steps: runs(
+				sh("bin/spacegrid bench app --runs 3 $(ARGS)"),
+				sh("bin/spacegrid bench app --workloads hold --sides spacegrid,function-1 --rate 1000 --runs 3 $(ARGS)"),
+			),
+		},
+		{
 			Name: "scale-bench", About: "capacity for a sale on more members and workers; then its cost without work, beside PostgreSQL and Tarantool",
 			Kind: Benchmark, Quiet: true, Usual: 10 * minute, Builds: binary,
 			steps: runs(
