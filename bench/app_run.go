@@ -175,8 +175,8 @@ func (t *appTrial) warmUp(ctx context.Context) error {
 	return err
 }
 
-// connect replaces the connections and their sessions, since a server may have closed idle ones during a drain, and a
-// session's hold may have ended. Only the first connections of a run check request ids, which takes requests that are not counted.
+// connect replaces the connections and their sessions, whose holds may have ended during a drain. Only the first
+// connections of a run check request ids, which takes requests that are not counted.
 func (t *appTrial) connect(ctx context.Context) error {
 	first := t.conns == nil
 	t.disconnect()
@@ -194,12 +194,9 @@ func (t *appTrial) connect(ctx context.Context) error {
 
 // offer sends requests for some time, and then waits for the work that they have left behind.
 func (t *appTrial) offer(ctx context.Context, d time.Duration) (run AppRun, err error) {
-	defer context.AfterFunc(ctx, t.disconnect)()
 	l, began := t.cfg.Load, time.Now()
 	l.Warmup, l.Duration = -1, d
-	result, err := Run(ctx, Workload{Keys: 1}, l, func(_ context.Context, i int) (Client, error) {
-		return appClient{t.conns[i]}, t.conns[i].SetDeadline(began.Add(d + appGrace + time.Second))
-	})
+	result, err := Run(ctx, Workload{Keys: 1}, l, func(_ context.Context, i int) (Client, error) { return appClient{t.conns[i]}, nil })
 	if err := errors.Join(err, t.servers.checkRunning()); err != nil {
 		return run, err
 	}
@@ -220,7 +217,7 @@ func (t *appTrial) offer(ctx context.Context, d time.Duration) (run AppRun, err 
 	return run, t.servers.catchUp(ctx)
 }
 
-// appClient makes a connection a Client. The trial closes it, so that closing is not measured.
+// appClient makes a connection a Client. The trial closes it.
 type appClient struct{ conn *workload.Conn }
 
 func (c appClient) Do(ctx context.Context, _ []Op) (Outcome, error) { return Outcome{}, c.conn.Do(ctx) }

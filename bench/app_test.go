@@ -102,8 +102,8 @@ func (s *postingSession) Answered(status int, body []byte) bool {
 	return status == http.StatusOK
 }
 
-// A connection repeats a request with its id until the outcome is known, and fails at a server that ignores the id or gives a
-// response that the application may not.
+// A connection repeats a request with its id until the outcome is known, also if the server closes it meanwhile. It fails at a
+// server that ignores the id, or gives a response that the application may not.
 func TestAppConnection(t *testing.T) {
 	long := strings.Repeat("x", 10_000)
 	for name, c := range map[string]struct {
@@ -125,6 +125,9 @@ func TestAppConnection(t *testing.T) {
 					t.Errorf("the headers are %v", r.Header)
 				}
 				status, body := c.respond(requests.Add(1))
+				if status == http.StatusServiceUnavailable {
+					w.Header().Set("Connection", "close")
+				}
 				w.WriteHeader(status)
 				_, _ = io.WriteString(w, body)
 			}))

@@ -40,8 +40,11 @@ type Conn struct {
 	CheckID bool
 
 	session Session
+	addr    string
 	conn    net.Conn
 	in      *bufio.Reader
+	closing bool        // the server has said that it closes conn
+	unwatch func() bool // stops closing conn at the end of Do's context; nil until conn is used
 	keys    *rand.Rand
 	request Request
 	out     Text
@@ -50,18 +53,23 @@ type Conn struct {
 
 // Dial connects. Connections with different seeds draw different request ids.
 func Dial(ctx context.Context, addr string, s Session, seed uint64) (*Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	if err != nil {
+	c := &Conn{session: s, addr: addr, keys: rand.New(rand.NewPCG(seed, 0))}
+	if err := c.dial(ctx); err != nil {
 		return nil, fmt.Errorf("workload: %w", err)
 	}
-	return &Conn{session: s, conn: conn, in: bufio.NewReader(conn), keys: rand.New(rand.NewPCG(seed, 0))}, nil
+	return c, nil
 }
 
-// SetDeadline bounds all further requests.
-func (c *Conn) SetDeadline(t time.Time) error { return c.conn.SetDeadline(t) }
+func (c *Conn) dial(ctx context.Context) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", c.addr)
+	if err == nil {
+		c.conn, c.in, c.closing, c.unwatch = conn, bufio.NewReader(conn), false, nil
+	}
+	return err
+}
 
 // Do sends the session's next request, and repeats it with the same id until its outcome is known. A response that the
-// application may not give is an error.
+// application may not give is an error. Every call must have the same context, whose end closes the connection.
 func (c *Conn) Do(ctx context.Context) error {
 	r := &c.request
 	r.Target, r.User, r.Body = r.Target[:0], r.User[:0], r.Body[:0]
@@ -109,7 +117,7 @@ func (c *Conn) encode() {
 // send writes the encoded request until it has a final status.
 func (c *Conn) send(ctx context.Context) (status int, err error) {
 	for {
-		if _, err = c.conn.Write(c.out); err == nil {
+		if err = c.write(ctx); err == nil {
 			status, err = c.receive()
 		}
 		if err != nil {
@@ -123,6 +131,21 @@ func (c *Conn) send(ctx context.Context) (status int, err error) {
 			return 0, fmt.Errorf("workload: %s still has the response %d %s", c.request.Target, status, c.body)
 		}
 	}
+}
+
+// write sends the encoded request. It connects again if the server has asked for that, as a member does every 30 seconds.
+func (c *Conn) write(ctx context.Context) error {
+	if c.closing {
+		_ = c.Close() // the server is done with it
+		if err := c.dial(ctx); err != nil {
+			return err
+		}
+	}
+	if conn := c.conn; c.unwatch == nil {
+		c.unwatch = context.AfterFunc(ctx, func() { _ = conn.Close() }) // the request in progress reports it
+	}
+	_, err := c.conn.Write(c.out)
+	return err
 }
 
 // receive reads a response, and leaves its body in c.body.
@@ -140,6 +163,7 @@ func (c *Conn) receive() (status int, err error) {
 		if line, err = c.in.ReadSlice('\n'); err != nil {
 			return 0, err
 		}
+		c.closing = c.closing || string(line) == "Connection: close\r\n"
 		if value, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
 			if length, err = strconv.Atoi(string(bytes.TrimSpace(value))); err != nil || length < 0 || length > bodyMax {
 				return 0, errMalformed
@@ -167,5 +191,10 @@ func (c *Conn) repeat(ctx context.Context) error {
 	return err
 }
 
-// Close ends the connection. It may be called during Do, which then fails.
-func (c *Conn) Close() error { return c.conn.Close() }
+// Close ends the connection.
+func (c *Conn) Close() error {
+	if c.unwatch != nil {
+		c.unwatch()
+	}
+	return c.conn.Close()
+}
