@@ -33,10 +33,16 @@ type idCacheKey struct {
 	wish  typed.IDWish
 }
 
+// idBlock is the rest of the ids that one request has brought.
+type idBlock struct {
+	ids   []int64
+	asked time.Time
+}
+
 type cachedIDs struct {
-	ids      []int64
-	received time.Time
-	// filling says that a caller is asking for the next block. Others ask for one id each meanwhile.
+	// next is requested while current still has ids, so that concurrent callers need not ask for one each meanwhile.
+	current, next idBlock
+	// filling says that a caller is asking for next.
 	filling bool
 	// taken counts the ids since windowStart, and takenBefore those of the window before it.
 	windowStart        time.Time
@@ -63,25 +69,41 @@ func (c *idCache) take(key idCacheKey, version uint64, now time.Time) (id int64,
 	}
 	block.taken++
 
-	if len(block.ids) > 0 && now.Sub(block.received) < idWindow {
-		id, block.ids = block.ids[0], block.ids[1:]
-		return id, 0, nil
+	for _, b := range []*idBlock{&block.current, &block.next} {
+		if now.Sub(b.asked) >= idWindow {
+			b.ids = nil
+		}
 	}
+	if len(block.current.ids) == 0 {
+		block.current, block.next = block.next, idBlock{}
+	}
+
 	ask = min(max(block.taken, block.takenBefore)/blocksPerWindow, maxCachedIDs)
-	if ask <= 1 || block.filling {
+	if left := len(block.current.ids) + len(block.next.ids); ask > 1 && !block.filling && len(block.next.ids) == 0 && left <= ask/2 {
+		block.filling = true
+		return 0, ask, block
+	}
+	if len(block.current.ids) == 0 {
 		return 0, 1, nil
 	}
-	block.filling = true
-	return 0, ask, block
+	id, block.current.ids = block.current.ids[0], block.current.ids[1:]
+	return id, 0, nil
 }
 
-// fill gives a block the ids that were asked for at a time. With none, the demand is measured anew, so that the next callers
-// do not ask for more than the member has.
-func (c *idCache) fill(block *cachedIDs, ids []int64, asked time.Time) {
+// fill gives a block the ids that were asked for at a time, and returns the lowest id that it has, for the caller who asked.
+// With none, it returns 0, and the demand is measured anew, so that the next callers do not ask for more than the member has.
+func (c *idCache) fill(block *cachedIDs, ids []int64, asked time.Time) (id int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	block.ids, block.received, block.filling = ids, asked, false
+	block.filling = false
 	if len(ids) == 0 {
 		block.taken, block.takenBefore = 0, 0
+		return 0
 	}
+	block.next = idBlock{ids, asked}
+	if len(block.current.ids) == 0 {
+		block.current, block.next = block.next, idBlock{}
+	}
+	id, block.current.ids = block.current.ids[0], block.current.ids[1:]
+	return id
 }

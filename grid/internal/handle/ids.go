@@ -92,8 +92,7 @@ func (h *Handle) cachedID(ctx context.Context, self control.MemberID, q IDReques
 			several.Count = ask
 			ids, err := AskForIDs(ctx, h.Router, self, several)
 			if err == nil {
-				h.ids.fill(block, ids[1:], now)
-				return ids[0], nil
+				return h.ids.fill(block, ids, now), nil
 			}
 			h.ids.fill(block, nil, now) // the member may still have one
 		}

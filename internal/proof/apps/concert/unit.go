@@ -36,7 +36,9 @@ func (t earlyTimers) Set(tx *grid.Tx, order int64, at time.Time, o Order) error 
 	return t.timers.Set(tx, order, at.Add(-t.by), o)
 }
 
-func (v variant) unit() *processingunit.Unit {
+func (v variant) unit() *processingunit.Unit { return v.sale().unit }
+
+func (v variant) sale() *sale {
 	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
 	s := &sale{
 		tables:   declareTables(u),
@@ -63,7 +65,7 @@ func (v variant) unit() *processingunit.Unit {
 		p.Email, err = login(r)
 		return p.Email, err
 	})
-	return u
+	return s
 }
 
 // holdWithoutSearch is hold for a customer who is known to be new.
