@@ -111,7 +111,7 @@ func NamedColumn(name string) (Column, error) {
 var smoke = []struct{ workload, column string }{
 	{"set", "kill"}, {"register", "pause"}, {"bank", "cut"}, {"queue", "loss"}, {"set", "power-all"},
 	{"register", "disk"}, {"bank", "bytes"}, {"claims", "kill"}, {"lease", "clock"}, {"list", "transfer"},
-	{"set", "cold-start"}, {"watch", "several"}, {"queue", "replaced"}, {"atomicity", "kill"},
+	{"set", "cold-start"}, {"watch", "several"}, {"queue", "replaced"}, {"atomicity", "kill"}, {"phantoms", "kill"},
 }
 
 // Smoke returns the pairs that are tried before every change lands.

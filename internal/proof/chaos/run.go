@@ -196,7 +196,7 @@ func openLab(ctx context.Context, c *Config, diskBytes int64) (*lab.Lab, error) 
 		return nil, fmt.Errorf("chaos: %w", err)
 	}
 	var command []string // the lab's default, serve
-	if _, calls := c.Workload.(*workload.Atomicity); calls {
+	if _, calls := c.Workload.(workload.Calling); calls {
 		command = []string{"chaos", MemberCommand}
 	}
 	var sizes []int

@@ -11,6 +11,7 @@
 //   - [Lists]: transactions are strictly serializable. [Cycle] is what tells.
 //   - [Atomicity]: transactions, pipelines and plain commands on the same lists keep
 //     their own guarantees beside each other.
+//   - [Phantoms]: a limit that transactions keep by searching is never exceeded.
 //   - [Leases]: an entry lives as long as it was lent, and does not come back.
 //   - [Streams]: watchers are told every change once, in order, and the same.
 //

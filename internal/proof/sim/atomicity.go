@@ -41,13 +41,25 @@ func DeriveAtomicity(seed uint64) Options {
 	return o
 }
 
-// RunAtomicity runs [workload.Atomicity] under the faults of a seed, and fails the test unless
+// DerivePhantoms is DeriveAtomicity for [workload.Phantoms]. With even seeds, the partitions of a cluster move.
+func DerivePhantoms(seed uint64) Options {
+	o := DeriveAtomicity(seed)
+	if o.Phantoms = true; seed%2 == 0 && !o.Alone {
+		o.Moving, o.ColdStart = true, false
+	}
+	return o
+}
+
+// RunAtomicity runs [workload.Atomicity] or [workload.Phantoms] under the faults of a seed, and fails the test unless
 // its history passes. It has to be called by the goroutine of a test.
 func RunAtomicity(t *testing.T, o Options) {
 	t.Helper()
 	t.Logf("seed %d: %s", o.Seed, o)
 	began := time.Now()
-	load := &workload.Atomicity{}
+	var load workload.Calling = &workload.Atomicity{}
+	if o.Phantoms {
+		load = &workload.Phantoms{}
+	}
 	var h *workload.History
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, o)

@@ -72,8 +72,8 @@ func TestMovesUnderFaults(t *testing.T) {
 	t.Logf("reached\n%s", &all)
 }
 
-// The usual clients and the atomicity workload keep their guarantees while three members grow to five and shrink
-// again under faults. Even seeds run the first, and odd seeds the second.
+// The usual clients and the workloads atomicity and phantoms keep their guarantees while three members grow to five and shrink
+// again under faults. Even seeds run the first, and odd seeds the others in turn.
 func TestResizeUnderFaults(t *testing.T) {
 	if *runTime == 0 && *onlySeed == 0 {
 		t.Skip("run it with make sim-resize")
@@ -81,10 +81,13 @@ func TestResizeUnderFaults(t *testing.T) {
 	first := max(*onlySeed, 1)
 	for start, seed := time.Now(), first; seed == first || time.Since(start) < *runTime && !t.Failed(); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			if seed%2 == 0 {
-				sim.Run(t, sim.Derive(seed).Resized())
-			} else {
+			switch seed % 4 {
+			case 1:
 				sim.RunAtomicity(t, sim.DeriveAtomicity(seed).Resized())
+			case 3:
+				sim.RunAtomicity(t, sim.DerivePhantoms(seed).Resized())
+			default:
+				sim.Run(t, sim.Derive(seed).Resized())
 			}
 		})
 	}

@@ -47,6 +47,8 @@ type Options struct {
 	// Atomicity: members serve the Redis protocol and the handlers of the atomicity workload. See
 	// [RunAtomicity].
 	Atomicity bool
+	// Phantoms replaces that workload with the one whose limits rest on searches.
+	Phantoms bool
 	// Strikes take the place of the faults, if there are any.
 	Strikes []Strike
 }
@@ -92,6 +94,8 @@ func (o Options) String() string {
 	switch {
 	case o.Resizing:
 		test = "TestResizeUnderFaults"
+	case o.Phantoms:
+		test = "TestPhantoms"
 	case o.Atomicity:
 		test = "TestAtomicity"
 	case o.Moving:

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -111,8 +110,8 @@ type Atomicity struct {
 	// HotCalls sends only bursts, most of them of calls that write hot keys and unrelated ones. See hotCallKinds.
 	HotCalls bool
 
-	level     space.Level  // of the grid, when it was prepared
-	onWorkers atomic.Int64 // runs of a handler
+	workerCrew
+	level space.Level // of the grid, when it was prepared
 
 	mu       sync.Mutex
 	deck     []*requestKind // the kinds that are sent next; nil stands for a burst

@@ -45,10 +45,13 @@ const (
 // errGuard is the refusal of a guarded transaction.
 var errGuard = errors.New("workload: the guard refuses")
 
-// Host adds the handlers that [Atomicity] calls to a member. Every member needs them.
+// Host adds the handlers that [Atomicity] and [Phantoms] call to a member. Every member needs them.
 func Host(g *grid.Grid) error {
-	across := listHandler{across: true, workers: dispatch.NewMethods(Unit)}
-	return errors.Join(g.Handle(Unit, listHandlerName, listHandler{}), g.Handle(Unit, acrossHandlerName, across))
+	workers := dispatch.NewMethods(Unit)
+	return errors.Join(
+		g.Handle(Unit, listHandlerName, listHandler{}), g.Handle(Unit, acrossHandlerName, listHandler{across: true, workers: workers}),
+		g.Handle(Unit, limitHandlerName, limitHandler{workers: workers}),
+	)
 }
 
 // listProgram is the body of a transaction, for Transact and for the handlers. Its methods that send
@@ -205,11 +208,15 @@ func (h listHandler) Serve(ctx context.Context, tx *grid.Txn, request []byte) ([
 	if err := json.Unmarshal(request, &p); err != nil {
 		return nil, fmt.Errorf("workload: decode the request: %w", err)
 	}
-	steps, refusal := p.run(ctx, tx.Tx, handlerPause)
+	return handlerAnswer(p.run(ctx, tx.Tx, handlerPause))
+}
+
+// handlerAnswer returns the answer of a run as the response or, after errGuard, in the message of a refusal.
+func handlerAnswer(answer any, refusal error) ([]byte, error) {
 	if refusal != nil && !errors.Is(refusal, errGuard) {
 		return nil, refusal
 	}
-	response, err := json.Marshal(steps)
+	response, err := json.Marshal(answer)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("workload: encode the response: %w", err)

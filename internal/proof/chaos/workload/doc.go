@@ -2,8 +2,8 @@
 // history that they keep of it, and how that history is judged.
 //
 // A reader meets [Place] first, a cluster as clients see it, and [Workload], which
-// is one kind of use: registers, sets, a bank, queues, claims, watches, leases, or
-// every kind of request on the same keys ([Atomicity]). Its clients run against a
+// is one kind of use: registers, sets, a bank, queues, claims, watches, leases, limits that rest on
+// searches ([Phantoms]), or every kind of request on the same keys ([Atomicity]). Its clients run against a
 // Place and keep a [History], one line for each operation;
 // Judge turns a history into a [Verdict] and looks at nothing else, so that a
 // history that was kept can be judged again by a better checker.

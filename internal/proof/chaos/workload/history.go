@@ -51,6 +51,8 @@ type Op struct {
 	Lists []ListPart `json:"lists,omitempty"`
 	// Steps are the reads and appends of a request of [Atomicity], with their answers.
 	Steps []ListStep `json:"steps,omitempty"`
+	// Searches are those of a request of [Phantoms], with their matches.
+	Searches []check.Search `json:"searches,omitempty"`
 	// Version is that of the entry that was written, read, or changed; of an event
 	// the number of the change, and Previous the version before.
 	Version   uint64       `json:"version,omitempty"`

@@ -85,7 +85,13 @@ func (o Options) withDefaults() Options {
 }
 
 // All returns one of each workload, ready for a run.
-func All() []Workload { return append(Portable(), &Atomicity{}) }
+func All() []Workload { return append(Portable(), &Atomicity{}, &Phantoms{}) }
+
+// Calling is a Workload that calls the handlers of [Host]. WorkerRuns is how often workers have run one.
+type Calling interface {
+	Workload
+	WorkerRuns() int64
+}
 
 // Portable returns the workloads that every release has and that any member can serve: they
 // call no handlers.

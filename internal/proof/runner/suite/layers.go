@@ -27,6 +27,10 @@ var Layers = []Layer{
 		[]string{"sim-atomicity"}, "`make sim` runs it first; three seeds in `make proof`",
 	},
 	{
+		"searches", "the simulation with the [phantoms workload](#the-phantoms-workload)",
+		"those of the simulation; about half of the seeds move partitions", []string{"sim-phantoms"}, "`make sim` runs it; two seeds in `make proof`",
+	},
+	{
 		"crash enumeration", "the log storage and the writer, with a crash after every write and sync",
 		"0, 50 or 100% of unsynced data survives", []string{"test"}, "",
 	},

@@ -8,7 +8,7 @@ import (
 )
 
 // workloads lists those of spacegrid chaos.
-var workloads = []string{"register", "set", "queue", "claims", "bank", "list", "lease", "watch", "atomicity"}
+var workloads = []string{"register", "set", "queue", "claims", "bank", "list", "lease", "watch", "atomicity", "phantoms"}
 
 func faults() []Suite {
 	return []Suite{
@@ -20,7 +20,7 @@ func faults() []Suite {
 		},
 		{
 			Name: "chaos", About: "every workload under every family of faults, resumed if interrupted; then `chaos-resize`",
-			Kind: Long, Needs: lab, Cores: Waits, Usual: 75 * minute, Builds: binary,
+			Kind: Long, Needs: lab, Cores: Waits, Usual: 85 * minute, Builds: binary,
 			steps: fixed(
 				step("matrix", sh("bin/spacegrid chaos matrix --rounds 1 --time 3h --out bin/chaos-results --page bin/chaos-results/README.md $(ARGS)")),
 				Step{Name: "chaos-resize", Include: "chaos-resize", Set: Vars{"ARGS": ""}},
@@ -39,12 +39,13 @@ func faults() []Suite {
 		},
 		{
 			Name: "chaos-resize", About: "the serializability workloads under kills, while 3 members grow to 5 and shrink again",
-			Kind: Long, Needs: lab, Cores: Waits, Usual: 5 * minute, Builds: binary,
+			Kind: Long, Needs: lab, Cores: Waits, Usual: 7 * minute, Builds: binary,
 			steps: runs(
 				sh("bin/spacegrid chaos run --workload list --fault kill --resize $(ARGS)"),
 				sh("bin/spacegrid chaos run --workload atomicity --fault kill --resize $(ARGS)"),
+				sh("bin/spacegrid chaos run --workload phantoms --fault kill --resize $(ARGS)"),
 			),
-			parts: cut(part("", 5*minute, "ARGS=--seed $(SEED)")),
+			parts: cut(part("", 7*minute, "ARGS=--seed $(SEED)")),
 		},
 		{
 			Name: "power", About: "power failure of all members at once, 50 times under load; then while the grid resizes",
@@ -150,15 +151,21 @@ func simulations() []Suite {
 			parts: cut(seeded("")),
 		},
 		{
-			Name: "sim", About: "`sim-atomicity` and `sim-resize`; then whole clusters in memory, with faults, for `TIME` from `SEED`",
-			Kind: Long, Cores: OneCore, Usual: 30 * minute,
-			steps: fixed(include("sim-atomicity"), include("sim-resize"), step("clusters", simulate("TestClustersForLong", timed))),
+			Name: "sim", About: "`sim-atomicity`, `sim-phantoms` and `sim-resize`; then whole clusters in memory, with faults, for `TIME` from `SEED`",
+			Kind: Long, Cores: OneCore, Usual: 40 * minute,
+			steps: fixed(include("sim-atomicity"), include("sim-phantoms"), include("sim-resize"), step("clusters", simulate("TestClustersForLong", timed))),
 			parts: cut(seeded("", "STEPS=clusters")),
 		},
 		{
 			Name: "sim-atomicity", About: "in memory: pipelines, `MULTI`, transactions and handlers on the same keys",
 			Kind: Long, Cores: OneCore, Usual: 10 * minute,
 			steps: runs(simulate("TestAtomicity", timed)),
+			parts: cut(seeded("")),
+		},
+		{
+			Name: "sim-phantoms", About: "in memory: limits that transactions and handlers keep by searching for an indexed value",
+			Kind: Long, Cores: OneCore, Usual: 10 * minute,
+			steps: runs(simulate("TestPhantoms", timed)),
 			parts: cut(seeded("")),
 		},
 		{

@@ -64,7 +64,7 @@ to be equal, and no folder set aside.`,
 	}
 	c.Flags().StringVar(&u.From, "from", "", "the older program")
 	c.Flags().IntVar(&u.Orders, "orders", 0, "instead of all forward, back and forward again: so many orders that are drawn, each on a cluster of its own")
-	c.Flags().StringSliceVar(&what, "workload", nil, "what clients do, side by side (default: all but atomicity, which releases cannot serve)")
+	c.Flags().StringSliceVar(&what, "workload", nil, "what clients do, side by side (default: all but atomicity and phantoms, which releases cannot serve)")
 	return c
 }
 

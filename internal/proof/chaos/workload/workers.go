@@ -2,8 +2,10 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -18,18 +20,21 @@ const (
 	workerRuns = 64
 )
 
+// workerCrew runs the handlers of a workload on workers.
+type workerCrew struct{ onWorkers atomic.Int64 }
+
 // WorkerRuns returns how often workers have run a handler.
-func (a *Atomicity) WorkerRuns() int64 { return a.onWorkers.Load() }
+func (w *workerCrew) WorkerRuns() int64 { return w.onWorkers.Load() }
 
 // startWorkers keeps a worker running for each member, on the hosts of the clients so that faults of links reach them.
 // The result stops them and waits for that.
-func (a *Atomicity) startWorkers(ctx context.Context, p Place) (stop func()) {
+func (w *workerCrew) startWorkers(ctx context.Context, p Place) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var workers sync.WaitGroup
 	for i := range min(p.Members(), DefaultClients/2) {
 		workers.Go(func() {
 			for life := workerLife + time.Duration(i)*workerLife/4; ctx.Err() == nil; pause(ctx, life/10) {
-				a.runWorker(ctx, p, i, life)
+				w.runWorker(ctx, p, i, life)
 			}
 		})
 	}
@@ -38,7 +43,7 @@ func (a *Atomicity) startWorkers(ctx context.Context, p Place) (stop func()) {
 
 // runWorker runs one worker for a while, unless it cannot connect. Where the place allows it, the worker then dies
 // without a word.
-func (a *Atomicity) runWorker(ctx context.Context, p Place, number int, life time.Duration) {
+func (w *workerCrew) runWorker(ctx context.Context, p Place, number int, life time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, life)
 	defer cancel()
 	g, err := p.Dial(ctx, number, number)
@@ -46,7 +51,7 @@ func (a *Atomicity) runWorker(ctx context.Context, p Place, number int, life tim
 		return
 	}
 	defer func() { _ = g.Close() }() // it may have been killed
-	if a.hostWorker(g) == nil {
+	if w.hostWorker(g) == nil {
 		<-ctx.Done()
 	}
 	if killer, ok := p.(CallerKiller); ok {
@@ -54,9 +59,12 @@ func (a *Atomicity) runWorker(ctx context.Context, p Place, number int, life tim
 	}
 }
 
-func (a *Atomicity) hostWorker(g *grid.Grid) error {
+func (w *workerCrew) hostWorker(g *grid.Grid) error {
 	methods := dispatch.NewMethods(Unit)
-	if err := g.Handle(Unit, acrossHandlerName, listHandler{across: true, workers: methods, runs: &a.onWorkers}); err != nil {
+	if err := errors.Join(
+		g.Handle(Unit, acrossHandlerName, listHandler{across: true, workers: methods, runs: &w.onWorkers}),
+		g.Handle(Unit, limitHandlerName, limitHandler{workers: methods, runs: &w.onWorkers}),
+	); err != nil {
 		return err
 	}
 	_, err := engine.Host(g).Dispatcher().Host(dispatch.Spec{
