@@ -69,6 +69,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	g.offerVerifier()
 	m.Node.Monitor().Extend(g.samplePartialQueries)
 	m.Node.Monitor().Extend(g.sampleMissingQueues)
+	m.Node.Monitor().Extend(g.sampleScans)
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

@@ -91,6 +91,18 @@ func functionTable(functions []dispatch.Function) *cli.Table {
 	return t
 }
 
+// costTable has the means for a call of each function that has run a transaction.
+func costTable(functions []dispatch.Function) *cli.Table {
+	t := &cli.Table{Header: []string{"KIND", "FUNCTION", "CALLS", "TIME/CALL", "READS/CALL", "WRITES/CALL", "PARTITIONS/CALL", "CONFLICTS/CALL"}}
+	for _, f := range functions {
+		if c := f.PerCall; c != nil {
+			t.Add(f.Kind, f.Name, f.Cost.Calls, fmt.Sprintf("%.3fms", c.Millis),
+				fmt.Sprintf("%.1f", c.Reads), fmt.Sprintf("%.1f", c.Writes), fmt.Sprintf("%.1f", c.Partitions), fmt.Sprintf("%.3f", c.Conflicts))
+		}
+	}
+	return t
+}
+
 func lastErrorTable(functions []dispatch.Function) *cli.Table {
 	t := &cli.Table{Header: []string{"KIND", "FUNCTION", "TIME", "INSTANCE", "LAST ERROR"}}
 	for _, f := range functions {

@@ -133,7 +133,7 @@ func (a *app) showUnit(r *unitReport) error {
 	}
 	fmt.Fprintln(a.Out)
 	err := a.Show(nil, instanceTable(r.Instances, s))
-	for _, t := range []*cli.Table{functionTable(r.Functions), lastErrorTable(r.Functions), queueTable(r.Queues), scheduleTable(r.Schedules), decisionTable(s)} {
+	for _, t := range []*cli.Table{functionTable(r.Functions), costTable(r.Functions), lastErrorTable(r.Functions), queueTable(r.Queues), scheduleTable(r.Schedules), decisionTable(s)} {
 		if err == nil && t.Len() > 0 {
 			fmt.Fprintln(a.Out)
 			err = a.Show(nil, t)

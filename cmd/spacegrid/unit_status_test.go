@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -63,6 +64,48 @@ func TestUnitStatusExplainsAHotKey(t *testing.T) {
 			if time.Sleep(100 * time.Millisecond); ctx.Err() != nil {
 				t.Fatalf("want %s in %s", want, out)
 			}
+		}
+	}
+}
+
+// unit status shows what a call of a method costs, in text and in JSON.
+func TestUnitStatusShowsCosts(t *testing.T) {
+	t.Parallel()
+	g, err := grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	type seat struct {
+		ID    string `grid:"id,key"`
+		Buyer string `grid:"buyer,index"`
+	}
+	u := processingunit.New("shop")
+	seats := processingunit.Space[seat](u, "seats")
+	hold := processingunit.Method[seat, int]{Unit: "shop", Name: "hold"}
+	hold.Handle(u, func(_ context.Context, tx *grid.Tx, s seat) (int, error) {
+		held, err := seats.In(tx).Query(grid.Template{"buyer": s.Buyer})
+		if err != nil {
+			return 0, err
+		}
+		return len(held), seats.In(tx).Write(s)
+	})
+	if err := u.Deploy(t.Context(), g); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"a1", "a2"} {
+		if _, err := hold.Call(t.Context(), g, seat{ID: id, Buyer: "ada"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for format, want := range map[string]string{
+		"table": `CONFLICTS/CALL\nhandler +hold +2 +[\d.]+ms +0\.5 +1\.0 +4\.0 +0\.000\n`,
+		"json":  `"cost":\{"calls":2,.*"per_call":\{"time_ms":[\d.e-]+,"reads":0.5,"writes":1,"partitions":4,"conflicts":0\}`,
+	} {
+		var out strings.Builder
+		code := run(t.Context(), []string{"--addr", g.Node().Addr(), "unit", "status", "shop", "-o", format}, nil, &out, &out)
+		if t.Log(&out); code != 0 || !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("status %d, and no match for %s", code, want)
 		}
 	}
 }

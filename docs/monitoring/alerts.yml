@@ -178,6 +178,13 @@ groups:
         annotations:
           summary: "A unit's transactions search a space of which only some rows are in memory"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridIndexMissing
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="index-missing"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A unit often searches a large space without an index"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridTableMisfit
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="table-misfit"}) == 1
         for: 1m

@@ -110,6 +110,11 @@ var (
 	descUnitSeconds   = prometheus.NewDesc("spacegrid_unit_run_seconds_total", "Time that the runs of a unit's function have taken.", unitLabels, nil)
 	descUnitRunning   = prometheus.NewDesc("spacegrid_unit_running", "Runs of a unit's function that have not returned.", unitLabels, nil)
 	descUnitAbandoned = prometheus.NewDesc("spacegrid_unit_abandoned", "Runs of a unit's function that continue after their caller has left.", unitLabels, nil)
+
+	descUnitReads      = prometheus.NewDesc("spacegrid_unit_entries_read_total", "Entries that the transactions of a unit's function have read.", unitLabels, nil)
+	descUnitWrites     = prometheus.NewDesc("spacegrid_unit_entries_written_total", "Entries that they have written or removed, also in runs that lost a conflict.", unitLabels, nil)
+	descUnitPartitions = prometheus.NewDesc("spacegrid_unit_partitions_searched_total", "Partitions that their searches have visited.", unitLabels, nil)
+	descUnitConflicts  = prometheus.NewDesc("spacegrid_unit_conflicts_total", "Runs of those transactions that were repeated because of another transaction.", unitLabels, nil)
 )
 
 // collectUnits publishes what listUnits says.
@@ -122,5 +127,10 @@ func (s *Server) collectUnits(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(descUnitSeconds, prometheus.CounterValue, f.Seconds, labels...)
 		out <- prometheus.MustNewConstMetric(descUnitRunning, prometheus.GaugeValue, float64(f.Running), labels...)
 		out <- prometheus.MustNewConstMetric(descUnitAbandoned, prometheus.GaugeValue, float64(f.Abandoned), labels...)
+		for desc, n := range map[*prometheus.Desc]uint64{
+			descUnitReads: f.Cost.Reads, descUnitWrites: f.Cost.Writes, descUnitPartitions: f.Cost.Partitions, descUnitConflicts: f.Cost.Conflicts,
+		} {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.CounterValue, float64(n), labels...)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 	histogram "github.com/spacegrid/spacegrid/internal/status/meter"
 )
 
@@ -30,6 +31,11 @@ type Function struct {
 	LastError *Failure `json:"last_error,omitempty"`
 	// Partial names the spaces that its transactions have lately searched, although only some of their rows are in memory.
 	Partial []string `json:"partial,omitempty"`
+	// Cost counts its transactions since the start of the processes, except those of releases up to 0.7.0. Only the sum of
+	// the instances has PerCall, and only an instance has Scans.
+	Cost    cost.Totals   `json:"cost,omitzero"`
+	PerCall *cost.PerCall `json:"per_call,omitempty"`
+	Scans   []cost.Scan   `json:"scans,omitempty"`
 }
 
 // Failure is one error of a function.
@@ -67,6 +73,7 @@ func takeFunctions(instances []Instance) (sums []Function) {
 			s := &sums[at]
 			s.Running, s.Runs, s.Errors, s.Refused, s.Undone = s.Running+f.Running, s.Runs+f.Runs, s.Errors+f.Errors, s.Refused+f.Refused, s.Undone+f.Undone
 			s.Rate, s.ErrorRate, s.Times = s.Rate+f.Rate, s.ErrorRate+f.ErrorRate, s.Times.Plus(f.Times)
+			s.Cost = s.Cost.Plus(f.Cost)
 			if e := f.LastError; e != nil && (s.LastError == nil || e.At.After(s.LastError.At)) {
 				s.LastError = &Failure{Error: e.Error, Instance: instances[i].Name, At: e.At}
 			}
@@ -76,6 +83,7 @@ func takeFunctions(instances []Instance) (sums []Function) {
 	}
 	for i := range sums {
 		s := &sums[i]
+		s.PerCall = s.Cost.PerCall()
 		s.Mean, s.P99, s.Times = s.Times.Mean().Seconds()*1000, s.Times.Quantile(0.99).Seconds()*1000, histogram.Times{}
 	}
 	return sums

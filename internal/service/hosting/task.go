@@ -96,16 +96,18 @@ type Status struct {
 	Unit      string            `json:"unit"`
 	Kind      Kind              `json:"kind"`
 	Name      string            `json:"name"`
-	Runs      map[string]uint64 `json:"runs"`      // by result
-	Seconds   float64           `json:"seconds"`   // of all runs that have returned
-	Running   int64             `json:"running"`   // abandoned ones included
-	Abandoned int64             `json:"abandoned"` // runs that continue after their caller has left
+	Runs      map[string]uint64 `json:"runs"`          // by result
+	Seconds   float64           `json:"seconds"`       // of all runs that have returned
+	Running   int64             `json:"running"`       // abandoned ones included
+	Abandoned int64             `json:"abandoned"`     // runs that continue after their caller has left
+	Cost      cost.Totals       `json:"cost,omitzero"` // of its transactions
 }
 
 func (t *Task) status() Status {
 	s := Status{
 		Unit: t.unit, Kind: t.kind, Name: t.name, Runs: map[string]uint64{},
 		Seconds: float64(t.took.Read().Micros) / 1e6, Running: t.running.Load(), Abandoned: max(t.abandoned.Load(), 0),
+		Cost: t.Cost.Read(),
 	}
 	for r, name := range resultNames {
 		s.Runs[name] = t.runs[r].Load()

@@ -59,6 +59,7 @@ func Kinds() []Kind {
 		{"reader-behind", false, 10 * minute, "A reader is lagging, or the database keeps much log for it", eachReader(readerBehind)},
 		{"reader-refused", false, 5 * minute, "A reader has left out rows that cannot be entries", eachReader(readerRefused)},
 		{"query-partial", false, minute, "A unit's transactions search a space of which only some rows are in memory", queryPartial},
+		{"index-missing", false, 15 * minute, "A unit often searches a large space without an index", indexMissing},
 		{"table-misfit", false, minute, "A unit's structs no longer fit its tables", tableMisfit},
 		{"reader-reloaded", false, minute, "A reader has lost its position and loaded its tables again", eachReader(readerReloaded)},
 		{"replica-behind", false, 15 * minute, "A member's replicas are out of sync", eachMember(replicaBehind)},

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
@@ -85,7 +86,8 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"query-partial unit shop": func(_ *View, m *Member) {
 			m.sample.Partial = []PartialQuery{{Unit: "shop", Function: "handler sell", Space: "orders"}}
 		},
-		"table-misfit unit shop": func(_ *View, m *Member) { m.sample.Misfits = []Misfit{{Unit: "shop", Problem: "no column", More: 1}} },
+		"index-missing unit shop": withScans(minScannedEntries, minScans, cost.Search{Space: "customers", Equal: []string{"email"}}),
+		"table-misfit unit shop":  func(_ *View, m *Member) { m.sample.Misfits = []Misfit{{Unit: "shop", Problem: "no column", More: 1}} },
 		"sink-paused sink shop": func(v *View, m *Member) {
 			v.Sinks[0].Paused, m.sample.Sinks[0].Alarms = true, []string{"away", "behind"}
 		},

@@ -38,6 +38,8 @@ type Sample struct {
 	ApplyError string `json:"apply_error,omitempty"`
 	// Partial has the recent partial queries of the member and its workers.
 	Partial []PartialQuery `json:"partial,omitempty"`
+	// Scans has the recent searches of the member and its workers that lack an index.
+	Scans []Scan `json:"scans,omitempty"`
 	// Misfits has the units that no longer fit their tables.
 	Misfits []Misfit `json:"misfits,omitempty"`
 	// MissingQueues are the spaces that do not exist, although the member or its workers claim jobs from them.

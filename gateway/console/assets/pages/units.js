@@ -48,10 +48,12 @@ const KINDS = { handler: 'method', claim: 'jobs', every: 'schedule' };
 
 const perSecond = (rate) => short(Math.round(rate * 100) / 100);
 
+const functionName = (f) => html`<b>${f.name}</b> <span class="dim">${KINDS[f.kind] ?? f.kind}</span>`;
+
 const Functions = ({ functions }) => functions?.length > 0 && html`
   <h2>Functions</h2>
   <${Table} label="Functions" rows=${functions} id=${(f) => [f.kind, f.name].join()} columns=${[
-    ['Function', (f) => html`<b>${f.name}</b> <span class="dim">${KINDS[f.kind] ?? f.kind}</span>`],
+    ['Function', functionName],
     ['Runs/s', (f) => perSecond(f.rate), 'number'],
     ['Errors/s', (f) => perSecond(f.error_rate), 'number'],
     ['Mean time', (f) => millis(f.mean_ms), 'number'],
@@ -62,6 +64,21 @@ const Functions = ({ functions }) => functions?.length > 0 && html`
     ['Sagas undone', (f) => count(f.undone), 'number dim'],
     ['Last error', ({ last_error: e }) => e && html`${e.error}<small>${moment(e.at)}, on ${e.instance}</small>`, 'prose'],
   ]} />`;
+
+function Costs({ functions = [] }) {
+  const rows = functions.filter((f) => f.per_call);
+  return rows.length > 0 && html`
+    <h2>Cost per call</h2>
+    <${Table} label="Cost per call" rows=${rows} id=${(f) => [f.kind, f.name].join()} columns=${[
+      ['Function', functionName],
+      ['Time', (f) => millis(f.per_call.time_ms), 'number'],
+      ['Entries read', (f) => f.per_call.reads.toFixed(1), 'number'],
+      ['Entries written', (f) => f.per_call.writes.toFixed(1), 'number'],
+      ['Partitions searched', (f) => f.per_call.partitions.toFixed(1), 'number'],
+      ['Conflicts', (f) => f.per_call.conflicts.toFixed(3), 'number'],
+      ['Calls', (f) => count(f.cost.calls), 'number dim'],
+    ]} />`;
+}
 
 function Unit({ view, name, theme, query, reload }) {
   const { provisioner } = view.units?.find((u) => u.name === name) ?? {};
@@ -85,6 +102,7 @@ function Unit({ view, name, theme, query, reload }) {
     <h2 class="unseen">Charts</h2>
     <div class="plots">${PLOTS.map((plot) => html`<${Plot} ...${plot} points=${points} theme=${theme} />`)}</div>
     <${Functions} functions=${load?.functions} />
+    <${Costs} functions=${load?.functions} />
     <${Handlers} view=${view} unit=${name} called=${query.call} />
     <${Schedules} schedules=${schedules} onChange=${reload} />
     ${decisions.length > 0 && html`

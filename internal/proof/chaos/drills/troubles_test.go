@@ -190,6 +190,7 @@ var troubles = map[string]func(*testing.T) trouble{
 		return trouble{s, "reader stock", func() { s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = 'x'"`) }}
 	},
 	"query-partial": queryPartial,
+	"index-missing": indexMissing,
 	"table-misfit":  tableMisfit,
 	"reader-reloaded": func(t *testing.T) trouble {
 		s, _ := stock(t)
