@@ -221,7 +221,9 @@ func TestCostOfATimer(t *testing.T) {
 	c.Deploy(clockUnit{}.with(t))
 	base := serveHTTP(t, c.Member(0))
 	setTimer(t, c.Member(0), "t", "n", time.Now())
-	var load struct{ Functions []dispatch.Function }
+	var load struct {
+		Functions []dispatch.Function `json:"functions"`
+	}
 	c.Await("the timer has a cost", func() bool {
 		_, text := sendHTTP(http.MethodGet, base+"/v1/units/clock/load", "")
 		must(0, json.Unmarshal([]byte(text), &load))
