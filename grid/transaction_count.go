@@ -71,6 +71,7 @@ func (tx *Tx) sortedByGroup(q *sortedTxQuery, stored []space.Entry, check *txQue
 		}
 	}
 	tx.queries = append(tx.queries, *check)
+	tx.cost.partitions++
 	tx.bytes += len(check.template) + len(check.condition) + len(check.bound)
 	return tx.notePage(q, page)
 }

@@ -97,6 +97,9 @@ func TestCostOfAKnownMethod(t *testing.T) {
 			})
 		})
 		all := uint64(g.Partitions())
+		if table := c.Member(0).Node().State().Table; slices.Min(table) == slices.Max(table) {
+			all = 1 // the group's index answers the search
+		}
 		must(joinClub.Call(ctx, g, clubMember{ID: "a", Card: "1"}))
 		must(joinClub.CallOnce(ctx, g, "id", clubMember{ID: "b", Card: "2"}))
 		got, mean := costOf(t, g, "club", "join")
