@@ -30,6 +30,8 @@ const (
 	queryTimeout = 30 * time.Second
 	// closeTimeout limits the wait for a server that does not take the end of a session.
 	closeTimeout = time.Second
+	// recheckEvery is the interval at which the catalog is read for what its stamps do not show, such as the rights of a role.
+	recheckEvery = time.Minute
 )
 
 // Kind returns the kind of source that member programs register. loadDSN resolves env:NAME or
@@ -95,6 +97,9 @@ type database struct {
 	limits sync.Map
 	// warmed guards describeAll.
 	warmed sync.Once
+	// standings is the poll of the sink's watermarks. Its query owns verbatim.
+	standings *sharedPoll[*source.Standings]
+	verbatim  verbatimRules
 }
 
 // open does not connect. Its errors do not repeat the connection string.
@@ -116,6 +121,7 @@ func open(dsn string, c *config, s source.Settings) (*database, error) {
 	return &database{
 		config: c, name: s.Name, slot: slotName(s.Cluster, cmp.Or(cc.Database, cc.User), s.Name), pool: pool, interval: statusInterval,
 		logger: cmp.Or(s.Logger, slog.New(slog.DiscardHandler)), described: make([]atomic.Pointer[table], len(c.Tables)),
+		standings: newSharedPoll[*source.Standings](),
 	}, nil
 }
 

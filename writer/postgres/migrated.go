@@ -15,8 +15,11 @@ import (
 // that in the space's definition, with the version of the catalog that it has seen. A batch follows that record, and
 // commits only if the tables still have those versions.
 
-// outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text.
-const outdatedQuery = `SELECT coalesce(min(name), '') FROM unnest($1::text[], $2::bigint[]) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
+// outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text. It also reports whether a
+// table of $3 has a trigger, or one of $4 a rule.
+const outdatedQuery = `SELECT coalesce(min(name), ''), EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ANY ($3) AND NOT tgisinternal AND tgenabled <> 'D')
+		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ($4) AND relhasrules)
+	FROM unnest($1::text[], $2::bigint[]) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
 
 // migrations has the record that a session follows for each table that it has written.
 type migrations map[*layout]migration
@@ -134,7 +137,8 @@ func renameField(fields []byte, from, to string) ([]byte, error) {
 }
 
 // checkMigrations fails if the reader has not seen the present columns of a table that the session has written. It
-// comes last, because only the locks of the writes keep a migration out.
+// comes last, because only the locks of the writes keep a migration out. It also fails for a trigger or a rule that has
+// appeared since checkTraits, because the reader learns of those when the sink reads the catalog again.
 func (o *orderedSession) checkMigrations() error {
 	var names []string
 	var versions []int64
@@ -149,9 +153,21 @@ func (o *orderedSession) checkMigrations() error {
 	if len(names) == 0 {
 		return nil
 	}
+	var family, roots []uint32
+	for _, l := range o.layouts() {
+		if !l.traits.triggers {
+			family, roots = append(family, l.traits.family...), append(roots, l.oid)
+		}
+	}
 	var outdated string
-	if err := o.tx.QueryRow(o.ctx, outdatedQuery, names, versions).Scan(&outdated); err != nil || outdated == "" {
+	var triggered bool
+	switch err := o.tx.QueryRow(o.ctx, outdatedQuery, names, versions, family, roots).Scan(&outdated, &triggered); {
+	case err != nil:
 		return err
+	case triggered:
+		return &SchemaError{Table: "of the writer", Problem: "a mapped table has got a trigger or a rule", Hint: "the sink reads it again and retries", Err: errAltered}
+	case outdated == "":
+		return nil
 	}
 	return fmt.Errorf("postgres: table %s has been altered, and the sink waits until its reader has followed that (spacegrid reader status %s)", outdated, o.w.cfg.Name)
 }

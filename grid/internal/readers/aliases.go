@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -226,6 +227,22 @@ func (r storedRereader) DescribeOwned(ctx context.Context, table int) (*source.O
 	stored.Columns = slices.Clone(stored.Columns)
 	for i := range stored.Columns {
 		stored.Columns[i].Name = names.of(stored.Columns[i].Name)
+	}
+	return &stored, nil
+}
+
+// Standings has all rows of a table with aliases read, because the source does not know the names of its fields.
+func (r storedRereader) Standings(ctx context.Context, maxAge time.Duration) (*source.Standings, error) {
+	all, err := r.Rereader.Standings(ctx, maxAge)
+	if err != nil {
+		return nil, err
+	}
+	stored := *all
+	stored.Tables = slices.Clone(all.Tables)
+	for i := range stored.Tables {
+		if t := &stored.Tables[i]; t.Verbatim != nil && r.db.aliased(i) != nil {
+			t.Verbatim = nil
+		}
 	}
 	return &stored, nil
 }

@@ -44,7 +44,8 @@ type databaseError struct{ error }
 //
 // One goroutine follows the space's changes, and notes the keys that clients write. The other reads their rows once
 // the sink's watermarks have passed those changes, and patches the fields that have no later change. A patch is not
-// written behind, so nothing circles. Nothing is stored: a rereader begins with a sweep over all entries.
+// written behind, so nothing circles. Rows that cannot differ are not read: see reread_verbatim.go.
+// Nothing is stored: a rereader begins with a sweep over all entries.
 type rereader struct {
 	*run
 	from     source.Rereader
@@ -197,7 +198,7 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 		switch {
 		case c.moving > 0, stale && !x.passedHeads(result.standing):
 			result.again = true
-		case stale && result.standing.Letters, c.migrating > 0:
+		case stale && result.standing.letters, c.migrating > 0:
 			report.differences = append(report.differences, x.unfinished(plan.policy))
 		default:
 			report.migrated = plan.policy
@@ -211,9 +212,9 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 }
 
 // passedHeads reports whether the sink has handled all changes from before the last sweep.
-func (x *rereader) passedHeads(standing *source.Reread) bool {
+func (x *rereader) passedHeads(s *standing) bool {
 	for p, head := range x.heads {
-		if standing == nil || standing.Watermarks[space.PartitionID(p)].Seq < head {
+		if s == nil || s.watermarks[space.PartitionID(p)].Seq < head {
 			return false
 		}
 	}

@@ -39,6 +39,7 @@ func (w *waitingKeys) noteRemoval(p space.PartitionID, c *space.Change) {
 		k = w.add(p, string(c.Key), c.Seq)
 		k.last, k.created, k.retryAt = c.Seq, c.Seq, time.Time{}
 		k.foreign, k.owed, k.inMemory = true, false, false
+		w.needRow(k)
 	case k != nil: // the reader's own delete may have overtaken a write that the sink accepts
 		k.foreign, k.inMemory = deleted, false
 	}
@@ -48,6 +49,7 @@ func (w *waitingKeys) noteRemoval(p space.PartitionID, c *space.Change) {
 func (w *waitingKeys) name(key []byte, foreign bool) {
 	known := w.keys[string(key)] != nil
 	k := w.add(space.PartitionOf(key, len(w.at)), string(key), 0)
+	w.needRow(k)
 	if k.owed = k.owed || !known; foreign {
 		w.namings++
 		k.foreign, k.named, k.retryAt = true, w.namings, time.Time{}
@@ -61,6 +63,7 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	row, exists := found.Rows[v.key]
 	absent, later := e.Version == 0, max(k.last, k.created) > v.watermark
 	loads := absent && exists && !found.Outside[v.key] && !def.Source.OnMiss
+	w.skipped = w.skipped || absent && k.inMemory // a claim hides it
 	if record.Rejected && record.Seq <= k.restored {
 		w.obsolete[v.key] = record
 	}

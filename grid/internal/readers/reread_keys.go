@@ -46,6 +46,7 @@ type waitingKey struct {
 	retryAt   time.Time
 	recreated bool // by a transaction, since the key began to wait
 	absent    bool // the last round has found no entry and no claim
+	verbatim  bool // the watermark alone settles it
 	followedKey
 }
 
@@ -75,12 +76,14 @@ type waitingKeys struct {
 	// obsolete has the sink's records that can be removed, and rejections counts the entries that got their rows back meanwhile.
 	obsolete   map[string]source.RowRecord
 	rejections int
+	verbatimState
 }
 
 // forget drops all keys.
 func (w *waitingKeys) forget() {
 	w.keys, w.epoch, w.differing, w.uncounted = map[string]*waitingKey{}, w.epoch+1, 0, 0
 	w.floor, w.obsolete = make([]space.Seq, len(w.at)), map[string]source.RowRecord{}
+	w.verbatimState = verbatimState{doubted: make([]space.Seq, len(w.at)), urgent: true}
 	for p := range w.at {
 		w.floor[p] = w.at[p].Seq
 	}
@@ -90,6 +93,9 @@ func (w *waitingKeys) forget() {
 func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
 	defer w.noteRecreated(c)
 	k := w.keys[string(c.Key)]
+	if k != nil && (!k.verbatim || !w.source.WritesBack(c) || !w.writesVerbatim(c)) {
+		w.needRow(k)
+	}
 	switch {
 	case c.Op == space.Removed && w.policy.follows:
 		w.noteRemoval(p, c)
@@ -102,7 +108,9 @@ func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
 	case k == nil && !w.policy.wants(c.Value):
 		return
 	case k == nil:
-		w.add(p, string(c.Key), c.Seq).inMemory = true
+		k = w.add(p, string(c.Key), c.Seq)
+		k.inMemory, k.verbatim = true, w.writesVerbatim(c)
+		w.urgent = w.urgent || !k.verbatim || len(w.keys) >= maxWaitingKeys/4
 		return
 	}
 	k.owed, k.inMemory, k.foreign = false, true, k.foreign && c.Op != space.Written
@@ -173,10 +181,10 @@ func (w *waitingKeys) written(k *waitingKey, marks map[space.PartitionID]space.P
 		(!w.policy.follows || mark.Seq >= w.floor[k.partition])
 }
 
-// due returns the keys that can be read. With a zero time, that includes those that wait after an obstacle.
+// due returns the keys whose rows can be read. With a zero time, that includes those that wait after an obstacle.
 func (w *waitingKeys) due(marks map[space.PartitionID]space.Position, now time.Time) (keys [][]byte) {
 	for key, k := range w.keys {
-		if w.written(k, marks) && (now.IsZero() || !now.Before(k.retryAt)) {
+		if !k.verbatim && w.written(k, marks) && (now.IsZero() || !now.Before(k.retryAt)) {
 			keys = append(keys, []byte(key))
 		}
 	}
@@ -189,9 +197,10 @@ func (w *waitingKeys) block(key string, o obstacle, now time.Time) {
 	case k == nil:
 	case o == obstacleClaim && !k.migrating: // its release is a change
 		w.drop(key)
+		w.skipped = true
 	case o >= obstacleNoRow && k.obstacle < obstacleNoRow && w.differing >= maxDiffering:
 		w.drop(key)
-		w.uncounted++
+		w.uncounted, w.skipped = w.uncounted+1, true
 	default:
 		w.obstruct(k, o)
 		k.retryAt, k.migrating, k.owed = now.Add(blockedPause), k.migrating && o < obstacleNoRow, false
@@ -213,7 +222,7 @@ func (w *waitingKeys) settle(key string, k *waitingKey, watermark space.Seq, com
 	}
 }
 
-// census is a count of the waiting keys.
+// census is a count of the keys that wait for their rows.
 type census struct {
 	// migrating counts the keys that a migration waits for, and moving those of them without an obstacle.
 	migrating, moving int
@@ -224,6 +233,9 @@ type census struct {
 
 func (w *waitingKeys) census() (c census) {
 	for key, k := range w.keys {
+		if k.verbatim {
+			continue
+		}
 		if k.owed && k.named <= w.reading {
 			c.owed++
 		}

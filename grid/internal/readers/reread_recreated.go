@@ -13,6 +13,7 @@ func (w *waitingKeys) noteRecreated(c *space.Change) {
 	if k := w.keys[string(c.Key)]; k != nil && w.source.WritesBack(c) {
 		if mark, _ := order.MarkOf(c.Extra); mark.Place.Deleted != 0 {
 			k.created, k.recreated = c.Seq, true
+			w.needRow(k)
 		}
 	}
 }

@@ -14,14 +14,20 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// rereadKeys is how many keys one query reads again.
-const rereadKeys = 512
+const (
+	// rereadKeys is how many keys one query reads again.
+	rereadKeys = 512
+	// The rereaders of all tables share one poll of the sink's watermarks. It may be standingAge old while keys wait for
+	// their rows, and otherwise calmStandingAge, which is just below the pause between such rounds.
+	standingAge     = minRereadPause
+	calmStandingAge = maxRereadPause * 9 / 10
+)
 
 // roundResult is what a round has come to.
 type roundResult struct {
-	standing *source.Reread // from its start; nil if it had nothing to do
-	read     int            // keys
-	again    bool           // a key that was due has met a lock, or the stream was behind
+	standing *standing // from its start; nil if it had nothing to do
+	read     int       // keys
+	again    bool      // a key that was due has met a lock, or the stream was behind
 }
 
 // verdict is what a round has decided for an entry.
@@ -41,18 +47,32 @@ type verdict struct {
 // round reads the rows of the keys that are due. With all, those include the keys that have met an obstacle lately.
 func (x *rereader) round(ctx context.Context, all bool) (result roundResult, err error) {
 	var idle bool
-	if x.withKeys(func(w *waitingKeys) { idle, w.reading = len(w.keys) == 0 && !w.policy.migrating(), w.namings }); idle {
+	maxAge := calmStandingAge
+	x.withKeys(func(w *waitingKeys) {
+		switch idle, w.reading = len(w.keys) == 0 && !w.policy.migrating(), w.namings; {
+		case all:
+			maxAge = 0
+		case w.policy.migrating() || len(w.keys) >= maxWaitingKeys/4 || w.needsRows():
+			maxAge = standingAge
+		}
+	})
+	if idle {
 		return result, nil
 	}
-	if result.standing, err = x.from.Reread(ctx, x.reader.Name, x.table, x.def.ID, nil); err != nil {
+	standings, err := x.from.Standings(ctx, maxAge)
+	if err != nil {
 		return result, databaseError{err}
 	}
+	result.standing = standingOf(standings, x.table, x.def.ID)
 	var now time.Time
 	if !all {
 		now = time.Now()
 	}
 	var due [][]byte
-	x.withKeys(func(w *waitingKeys) { due = w.due(result.standing.Watermarks, now) })
+	x.withKeys(func(w *waitingKeys) {
+		w.settleVerbatim(result.standing)
+		due = w.due(result.standing.watermarks, now)
+	})
 	for keys := range slices.Chunk(due, rereadKeys) {
 		again, err := x.reread(ctx, keys)
 		if x.advanced.Notify(); err == nil {
@@ -207,6 +227,8 @@ func (x *rereader) patch(ctx context.Context, verdicts []*verdict) (again bool, 
 
 // conclude takes in the result of a verdict's operation, and reports whether the key stays due.
 func (w *waitingKeys) conclude(v *verdict, r *space.Result, now time.Time) (again bool) {
+	// The operation may have overtaken writes that the stream has yet to deliver.
+	w.doubted[v.waiting.partition] = max(w.doubted[v.waiting.partition], v.applied)
 	switch err := r.Err(); {
 	case w.keys[v.key] != v.waiting:
 	case errors.Is(err, space.ErrClaimed):

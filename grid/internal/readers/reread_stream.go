@@ -47,7 +47,7 @@ func (x *rereader) noteItem(it cluster.FollowItem) error {
 	if it.Kind != cluster.FollowReady && it.Kind != cluster.FollowChanges {
 		return errStreamEnded
 	}
-	var waiting bool
+	var urgent bool
 	x.withKeys(func(w *waitingKeys) {
 		for i := range it.Changes {
 			w.note(it.Partition, &it.Changes[i])
@@ -56,9 +56,10 @@ func (x *rereader) noteItem(it cluster.FollowItem) error {
 		if at.History.IsZero() {
 			w.floor[it.Partition] = it.Position.Seq
 		}
-		at.History, at.Seq, waiting = it.Position.History, max(at.Seq, it.Position.Seq), len(w.keys) > 0
+		at.History, at.Seq = it.Position.History, max(at.Seq, it.Position.Seq)
+		urgent, w.urgent = w.urgent, false
 	})
-	if x.advanced.Notify(); waiting {
+	if x.advanced.Notify(); urgent {
 		wake.Signal(x.arrived)
 	}
 	return nil

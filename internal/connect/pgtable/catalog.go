@@ -251,7 +251,7 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 			return nil, err
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
-		t.limit, t.sql, t.mark = b.limit, b.sql, b.mark
+		t.limit, t.sql, t.mark, t.form = b.limit, b.sql, b.mark, b.form
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, read, element, modifier); err != nil {
 			return nil, err
@@ -265,15 +265,17 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 	case class == 'c', class == 'p':
 		// Composite and pseudo types have no mapping.
 	case builtin && class == 'b':
-		t.limit = builtinLimit(name, modifier)
+		t.limit, t.form = builtinLimit(name, modifier), builtinForm(name, modifier)
 		switch t.kind = builtinKind(name, modifier); t.kind {
 		case kindText:
 			t.length = max(0, int(modifier)-4) // the modifier counts a header of four bytes
 		case kindNumeric:
 			t.decimal = decimalType(modifier)
 		}
+	case class == 'e':
+		t.kind, t.form = kindOther, formText
 	default:
-		t.kind = kindOther // enums, ranges and the types of extensions
+		t.kind = kindOther // ranges and the types of extensions
 	}
 	if class != 'd' && element == 0 {
 		t.sql, t.mark = sqlTypeOf(&r, t.kind), markOf(&r, t.kind)

@@ -78,6 +78,7 @@ type Type struct {
 	Cast string
 
 	kind      kind
+	form      verbatimForm
 	sql       sqltype.Type
 	mark      sqltype.Mark // empty if the collation decides
 	decimal   decimal.Type // of a numeric

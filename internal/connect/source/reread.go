@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -18,6 +19,30 @@ type Rereader interface {
 	// Reread returns the rows of some keys, even those that the table's settings leave out, and how far the sink has
 	// come. Without keys it reads only the latter.
 	Reread(ctx context.Context, sink string, table int, id space.ID, keys [][]byte) (*Reread, error)
+	// Standings returns how far the reader's sink has come with all tables. Callers share a query that has begun at most
+	// maxAge before the call, so the result must not be modified.
+	Standings(ctx context.Context, maxAge time.Duration) (*Standings, error)
+}
+
+// Standings is the answer of Rereader.Standings.
+type Standings struct {
+	// Watermarks is as in Reread, for the tables that are Written.
+	Watermarks map[space.PartitionID]space.Position
+	// Letters has the spaces with dead letters.
+	Letters map[space.ID]bool
+	// Generation changes whenever a dead letter goes, a partition is resynced, or a Verbatim may have become another. If
+	// two answers have the same, their Verbatim holds for the writes between their watermarks.
+	Generation string
+	Tables     []TableStanding
+}
+
+// TableStanding is the part of Standings that concerns one table.
+type TableStanding struct {
+	// Written says that the sink writes the table that has this name now.
+	Written bool
+	// Verbatim reports whether the row of a write that the sink has delivered is certain to equal the entry's value, apart
+	// from what the log names. It is nil if that is never certain.
+	Verbatim func(value []byte) bool
 }
 
 // LostColumns is part of the difference of a table whose sink waits until an operator repeats a migration.
