@@ -12,7 +12,7 @@ import (
 // offerVerifier offers the member as a host of the background work of constraints.
 func (g *Grid) offerVerifier() {
 	v := &verifier.Verifier{
-		Router: g.unguarded, Handle: &g.handle, Count: g.CountAll, Log: g.log,
+		Router: g.unguarded, Count: g.CountAll, Log: g.log,
 		Transact: func(ctx context.Context, f func(constraint.Txn) error) error {
 			return g.Transact(ctx, func(tx *Tx) error { return f(checkedTx{tx}) })
 		},

@@ -6,33 +6,51 @@ import (
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/internal/constraint"
-	"github.com/spacegrid/spacegrid/grid/internal/handle"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// followQueue is how many entries a watch may be ahead of their reservations. It is also the largest page.
+// followQueue is how many entries the stream may be ahead of their reservations. It is also the largest page.
 const followQueue = 4096
 
-// follow reserves the unique values of all entries of a reader's space, and then of each that changes, until the watch fails.
-func (v *Verifier) follow(ctx context.Context, def *space.Definition) (err error) {
-	w, err := v.Handle.Watch(ctx, def.Name, handle.WatchOptions{})
-	if err != nil {
-		return err
-	}
+// follow reserves the unique values of all entries of a reader's space, and then of each that the reader changes, until the
+// stream fails. A client's transaction has reserved its own, because a partition that has the constraints refuses any other
+// write. Those from before that are left to verify.
+func (v *Verifier) follow(ctx context.Context, def *space.Definition) error {
 	queue := make(chan space.Entry, followQueue)
 	var wg sync.WaitGroup
 	wg.Go(func() { v.reserveQueued(ctx, def, queue) })
 	defer wg.Wait()
 	defer close(queue)
-	for e, err := range w.Events(ctx) {
-		if err != nil {
-			return err
+	q := rpc.FollowRequest{Space: def.ID, From: make([]rpc.FollowFrom, len(v.Router.State().Table))}
+	for p := range q.From {
+		q.From[p].Partition = space.PartitionID(p)
+	}
+	return v.Router.Follow(ctx, q, func(it rpc.FollowItem) error {
+		for _, e := range unreserved(def, &it) {
+			queue <- e
 		}
-		if e.Entry.Value != nil && setsUniqueValue(def, e.Before.Value, e.Entry.Value) {
-			queue <- space.Entry{Key: bytes.Clone(e.Entry.Key), Value: bytes.Clone(e.Entry.Value)}
+		return nil
+	})
+}
+
+// unreserved returns copies of the entries in an item whose unique values may lack their reservations.
+func unreserved(def *space.Definition, it *rpc.FollowItem) (entries []space.Entry) {
+	add := func(key, before, value []byte) {
+		if value != nil && setsUniqueValue(def, before, value) {
+			entries = append(entries, space.Entry{Key: bytes.Clone(key), Value: bytes.Clone(value)})
 		}
 	}
-	return ctx.Err()
+	for i := range it.Entries {
+		add(it.Entries[i].Key, nil, it.Entries[i].Value)
+	}
+	for i := range it.Changes {
+		c := &it.Changes[i]
+		if (c.Op == space.Written || c.Op == space.Updated || c.Op == space.Released) && !def.Source.WritesBack(c) {
+			add(c.Key, c.Before, c.Value)
+		}
+	}
+	return entries
 }
 
 func setsUniqueValue(def *space.Definition, before, after []byte) bool {

@@ -19,7 +19,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
@@ -39,7 +38,6 @@ const (
 // Verifier has what the tasks work with. Set all its fields.
 type Verifier struct {
 	Router *router.Router
-	Handle *handle.Handle
 	// Transact runs a function as a transaction, and Count returns the entries of a space.
 	Transact func(context.Context, func(constraint.Txn) error) error
 	Count    func(context.Context, space.ID) (int64, error)
