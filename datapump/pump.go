@@ -57,7 +57,8 @@ type Config struct {
 	BatchBytes   int
 	// Linger is how long a change may wait for others of its partition. More of them are
 	// folded then, and fewer batches have to become durable. Flush and WaitDurable do not
-	// wait for it. Default 0: changes go as soon as the sink is free.
+	// wait for it. Default 0: changes go as soon as the sink is free. For an ordered sink it is the
+	// time from the start of a batch that is not full to the next one, so a lone change does not wait.
 	Linger time.Duration
 	// MaxHeld bounds the keys of one partition that are held back because of dead
 	// letters; default DefaultMaxHeld.
@@ -138,8 +139,12 @@ type Pump struct {
 		paused bool
 		busy   bool // a round is under way
 		closed bool
-		stats  Stats
-		alarms alarms
+		// waiters counts the calls that wait for the sink, and flushed says that Flush has been called since the last
+		// round of an ordered stream.
+		waiters int
+		flushed bool
+		stats   Stats
+		alarms  alarms
 		// meanBytes is the recent mean size of a change.
 		meanBytes int
 		// progress is closed and replaced whenever something has moved.
@@ -246,7 +251,7 @@ func (p *Pump) Notify(id space.PartitionID) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cfg.Linger == 0 {
+	if p.linger() == 0 {
 		p.enqueueLocked(f)
 		return
 	}
@@ -258,6 +263,14 @@ func (p *Pump) Notify(id space.PartitionID) {
 	if len(p.mu.ready) == 1 { // or the loop knows when to look
 		p.wakeLoop()
 	}
+}
+
+// linger returns Config.Linger, or 0 if the sink is to get its changes at once.
+func (p *Pump) linger() time.Duration {
+	if o := p.cfg.Ordering; o != nil && o.Prompt != nil && o.Prompt() {
+		return 0
+	}
+	return p.cfg.Linger
 }
 
 // enqueueLocked has the loop look at a feed at once.
@@ -321,6 +334,7 @@ func (p *Pump) Watermarks() []Watermark {
 func (p *Pump) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.mu.flushed = true
 	var targets []Watermark
 	for _, f := range p.mu.feeds {
 		targets = append(targets, Watermark{f.id, f.history, f.src.Describe().Last})
@@ -365,6 +379,8 @@ func (p *Pump) Resume() {
 // awaitLocked waits until met. The mutex is held on entry, on return and during
 // met, and free while waiting.
 func (p *Pump) awaitLocked(ctx context.Context, met func() (bool, error)) error {
+	p.mu.waiters++
+	defer func() { p.mu.waiters-- }()
 	for {
 		if ok, err := met(); ok || err != nil {
 			return err

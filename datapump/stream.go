@@ -52,6 +52,8 @@ type PartitionStanding struct {
 type Ordering struct {
 	Sink    space.SinkID
 	Leaders merge.Leaders
+	// Prompt, if not nil, reports whether Config.Linger is to be ignored. It must not block.
+	Prompt func() bool
 }
 
 // stream is the state of a pump that is the host. It belongs to the loop.
@@ -60,6 +62,9 @@ type stream struct {
 	synced bool // the merger has the sink's present standings
 	size   int  // of the next batch, in changes
 	poll   time.Duration
+	// notBefore is when the linger after the last batch ends, and untold says that the leaders have not heard of that batch.
+	notBefore time.Time
+	untold    bool
 	// waiting is since when rounds have failed for want of a partition; zero if the last one has not.
 	waiting time.Time
 	// refence and resync name the partitions whose leaders must do that, after a batch has failed.
@@ -76,8 +81,12 @@ func (p *Pump) stepStream(ctx context.Context) (again bool, wait time.Duration) 
 	}
 	p.mu.Lock()
 	wait = p.mu.sink.wait(p.cfg.Now())
+	lingers := p.lingerLeftLocked()
+	if wait == 0 && lingers > 0 && !p.stream.untold {
+		wait = lingers
+	}
 	due := !p.mu.paused && wait == 0
-	p.mu.busy = due
+	p.mu.busy, p.mu.flushed = due, p.mu.flushed && !due
 	p.mu.Unlock()
 	if !due {
 		return false, wait
@@ -87,7 +96,7 @@ func (p *Pump) stepStream(ctx context.Context) (again bool, wait time.Duration) 
 		p.stream = &stream{size: firstOrderedBatch}
 	}
 	s := p.stream
-	if again, err := p.mergeRound(ctx); err != nil || again {
+	if again, err := p.mergeRound(ctx, lingers == 0); err != nil || again {
 		s.poll = 0
 		p.streamFailed(err)
 		return true, 0
@@ -97,6 +106,15 @@ func (p *Pump) stepStream(ctx context.Context) (again bool, wait time.Duration) 
 	}
 	s.poll = min(max(2*s.poll, minPoll), maxPoll)
 	return false, s.poll
+}
+
+// lingerLeftLocked returns how long the next batch has to wait. A flush ends that even if this member's partitions have
+// nothing to write, because those of others may.
+func (p *Pump) lingerLeftLocked() time.Duration {
+	if p.stream == nil || p.mu.waiters > 0 || p.mu.flushed {
+		return 0
+	}
+	return max(0, p.stream.notBefore.Sub(p.cfg.Now()))
 }
 
 // leaveStream forgets what a former host has buffered, and its trouble, which nobody would end any more.
@@ -109,8 +127,9 @@ func (p *Pump) leaveStream() {
 	}
 }
 
-// mergeRound collects changes and writes those that are due. It reports whether anything has moved.
-func (p *Pump) mergeRound(ctx context.Context) (moved bool, err error) {
+// mergeRound tells the leaders how far the sink has come, and collects their changes. With write, it writes those that are due.
+// It reports whether another round should follow.
+func (p *Pump) mergeRound(ctx context.Context, write bool) (moved bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.CallTimeout)
 	defer cancel()
 	s := p.stream
@@ -131,7 +150,9 @@ func (p *Pump) mergeRound(ctx context.Context) (moved bool, err error) {
 	if p.awaitPartitions(err) {
 		return false, nil
 	}
-	moved = s.merger.Add(reply)
+	if moved, s.untold = s.merger.Add(reply), false; !write {
+		return true, nil
+	}
 	sections := s.merger.Release(s.size)
 	if len(sections) == 0 {
 		return moved, nil
@@ -208,6 +229,9 @@ func (p *Pump) writeOrdered(ctx context.Context, sections []merge.Section) error
 	}
 	began := p.cfg.Now()
 	err := p.cfg.Sink.Apply(ctx, b)
+	if s.untold, s.notBefore = true, (time.Time{}); err == nil && b.Changes() < s.size && !s.merger.Behind() {
+		s.notBefore = began.Add(p.linger())
+	}
 	switch took := p.cfg.Now().Sub(began); {
 	case took > batchTime:
 		s.size = max(s.size/2, minOrderedBatch)

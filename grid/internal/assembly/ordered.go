@@ -3,12 +3,18 @@ package assembly
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/merge"
+	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
+
+// orderedLinger is the least time between the batches of an ordered sink that keeps up. Each costs the database some twenty
+// statements and a commit, whatever its size.
+const orderedLinger = 100 * time.Millisecond
 
 // commitOrder is what the node provides for sinks that take whole transactions in order.
 type commitOrder struct {
@@ -59,6 +65,17 @@ func readerConfig(node *cluster.Node, sink space.SinkID) func() string {
 		return nil
 	}
 	return config
+}
+
+// sharesRows reports whether SQL writes a table of the sink too. Such a sink does not linger, which would make conflicts
+// more likely, and delay their rejections. It does not block.
+func (o *openSink) sharesRows() bool {
+	sink := o.ready.Load()
+	if sink == nil {
+		return false
+	}
+	sharer, ok := friend.As[rowSharer](*sink)
+	return ok && sharer.SharesRows()
 }
 
 // Standings implements datapump.OrderedSink.

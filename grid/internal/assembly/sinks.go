@@ -200,6 +200,9 @@ func (s *sinks) pumpConfig(def cluster.Sink, refence func()) (*openSink, datapum
 		Wants: s.notReaderState, Keeps: sink.keeps, Owns: s.owns(&def), Ordering: ordering,
 		HeldBack: func() bool { return holdsBack(s.node.Load(), def.Name) },
 	}
+	if ordering != nil {
+		cfg.Linger, ordering.Prompt = orderedLinger, sink.sharesRows
+	}
 	if kind.Hosted {
 		cfg.Wants = s.notSystemSpace
 	}

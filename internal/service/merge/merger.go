@@ -30,6 +30,7 @@ type Merger struct {
 	// stalled says that the last round has released nothing, and bound is the stamp that it stopped at.
 	stalled bool
 	bound   order.Stamp
+	behind  bool
 }
 
 // queue is the buffered part of one changelog.
@@ -132,7 +133,7 @@ func (m *Merger) Missing(r *Reply) (space.PartitionID, bool) {
 
 // Add buffers the reply to the last Cursors, and reports whether any changelog was read further.
 func (m *Merger) Add(r *Reply) (read bool) {
-	m.bound = r.Stamp
+	m.bound, m.behind = r.Stamp, false
 	for i := range r.Offers {
 		o := &r.Offers[i]
 		q := &m.queues[o.Partition]
@@ -145,7 +146,7 @@ func (m *Merger) Add(r *Reply) (read bool) {
 		}
 		switch {
 		case !o.Complete:
-			q.limit = q.resolved
+			q.limit, m.behind = q.resolved, true
 		case o.Prepared.IsZero():
 			q.limit = r.Stamp
 		default:
@@ -155,6 +156,9 @@ func (m *Merger) Add(r *Reply) (read bool) {
 	}
 	return read
 }
+
+// Behind reports whether the last reply has left changes out for lack of room.
+func (m *Merger) Behind() bool { return m.behind }
 
 // current returns s, or a stamp before all others if s is of a later term than now. That is so only after group 1 has
 // lost its log and begun its terms anew.
