@@ -172,9 +172,17 @@ func (f *follower) checkStamps(ctx context.Context) error {
 	return err
 }
 
-// watchCatalog polls for DDL, which the stream shows only with a table's next change, if at all.
+// watchCatalog polls for DDL, which the stream shows only with a table's next change, if at all. It shares the stamps that the
+// host reads once in an interval, and looks at them more often so as to add little delay.
 func (f *follower) watchCatalog(ctx context.Context) error {
-	return every(ctx, f.db.interval, func() error {
+	const looks = 4
+	var checked string
+	return every(ctx, f.db.interval/looks, func() error {
+		stamps, err := f.db.Stamps(ctx, f.db.interval*3/2)
+		if err != nil || stamps.Catalog == checked {
+			return err
+		}
+		checked = stamps.Catalog
 		if err := f.db.protectApplication(ctx); err != nil {
 			return err
 		}

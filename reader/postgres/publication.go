@@ -187,6 +187,10 @@ func (db *database) publishMissing(ctx context.Context) error {
 	if db.config.Publication != "" {
 		return nil
 	}
+	stamps, err := db.Stamps(ctx, 0)
+	if err != nil || db.publishedAt.Load() == stamps.Catalog {
+		return err
+	}
 	tables, err := db.prepareToFollow(ctx)
 	if err != nil {
 		return err
@@ -203,6 +207,9 @@ func (db *database) publishMissing(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+	if result == nil {
+		db.publishedAt.Store(stamps.Catalog)
 	}
 	return result
 }

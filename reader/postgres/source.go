@@ -100,6 +100,11 @@ type database struct {
 	// standings is the poll of the sink's watermarks. Its query owns verbatim.
 	standings *sharedPoll[*source.Standings]
 	verbatim  verbatimRules
+	// stamps is the poll for changes. Its query owns catalog.
+	stamps  *sharedPoll[source.Stamps]
+	catalog catalogStamp
+	// publishedAt is the stamp of the catalog at which the publication was last found to have all tables.
+	publishedAt atomic.Value
 }
 
 // open does not connect. Its errors do not repeat the connection string.
@@ -121,7 +126,7 @@ func open(dsn string, c *config, s source.Settings) (*database, error) {
 	return &database{
 		config: c, name: s.Name, slot: slotName(s.Cluster, cmp.Or(cc.Database, cc.User), s.Name), pool: pool, interval: statusInterval,
 		logger: cmp.Or(s.Logger, slog.New(slog.DiscardHandler)), described: make([]atomic.Pointer[table], len(c.Tables)),
-		standings: newSharedPoll[*source.Standings](),
+		standings: newSharedPoll[*source.Standings](), stamps: newSharedPoll[source.Stamps](),
 	}, nil
 }
 

@@ -93,12 +93,15 @@ func (w *Writer) countForeign(ctx context.Context) (took time.Duration) {
 		return 0
 	}
 	var warnings []string
-	err := w.begin(ctx, "READ ONLY", func(tx pgx.Tx) (err error) {
-		began := time.Now()
-		warnings, err = c.foreignWarnings(ctx, tx)
-		took = time.Since(began)
-		return err
-	})
+	var err error
+	if slices.ContainsFunc(c.layouts(), func(l *layout) bool { return l.foreignRows == foreignWarn }) {
+		err = w.begin(ctx, "READ ONLY", func(tx pgx.Tx) (err error) {
+			began := time.Now()
+			warnings, err = c.foreignWarnings(ctx, tx)
+			took = time.Since(began)
+			return err
+		})
+	}
 	if err != nil && took > w.cfg.StatementTimeout/2 {
 		w.log.Warn("postgres: rows that the sink did not write could not be counted in time", "sink", w.cfg.Name, "error", err)
 	}

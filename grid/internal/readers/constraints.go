@@ -23,17 +23,18 @@ type constraintFollower struct {
 	version string // of the catalog
 	applied uint64 // the version of the control state that was found to have them, or 0
 	failing bool
+	readAt  lastStamp
 }
 
 // followConstraints gives the reader's spaces the constraints that their tables have now. While it cannot, they keep those
 // that they have.
-func (o *ownedTables) followConstraints(ctx context.Context, db *database) {
+func (o *ownedTables) followConstraints(ctx context.Context, db *database, stamp string) {
 	from, ok := db.Source.(source.Constrainer)
 	if !ok || !hasConstraints(db.tables) {
 		return
 	}
 	var issue string
-	err := o.updateConstraints(ctx, db, from)
+	err := o.updateConstraints(ctx, db, from, stamp)
 	if err != nil && ctx.Err() == nil {
 		issue = fmt.Sprintf("the constraints of the spaces cannot follow their tables, and stay as they are: %v", err)
 		if !o.constraints.failing {
@@ -44,14 +45,10 @@ func (o *ownedTables) followConstraints(ctx context.Context, db *database) {
 	o.progress.update(func(*overview.Reader) { o.progress.constraintIssue = issue })
 }
 
-func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from source.Constrainer) error {
+func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from source.Constrainer, stamp string) error {
 	f := &o.constraints
-	tables, version, err := from.Constraints(ctx, f.version)
-	if err != nil {
+	if err := f.read(ctx, from, stamp); err != nil {
 		return err
-	}
-	if version != f.version {
-		f.tables, f.version, f.applied = tables, version, 0
 	}
 	state := o.router.State()
 	if f.applied == state.Version {
@@ -77,6 +74,18 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 	f.applied = state.Version
 	o.progress.update(func(*overview.Reader) { o.progress.constraints = listed(db.tables, lists) })
 	return nil
+}
+
+// read reads the constraints if they have changed. stamp is that of the catalog.
+func (f *constraintFollower) read(ctx context.Context, from source.Constrainer, stamp string) error {
+	if f.readAt.covers(stamp) {
+		return nil
+	}
+	tables, version, err := from.Constraints(ctx, f.version)
+	if f.readAt.record(stamp, err == nil); err == nil && version != f.version {
+		f.tables, f.version, f.applied = tables, version, 0
+	}
+	return err
 }
 
 // setConstraints alters the reader to the settings that it has. That changes all spaces at once, and is refused if the

@@ -10,15 +10,20 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
-// limitsEvery is the interval at which a host compares the limits of its spaces with their tables.
-const limitsEvery = time.Second
+// limitsEvery is the interval at which a host looks whether the limits of its spaces have to be compared with their tables.
+const limitsEvery = 500 * time.Millisecond
 
 // followLimits keeps the limits of the reader's spaces equal to those of their tables until ctx ends. While a
 // table cannot be read, its space keeps the limits that it has.
 func (r *run) followLimits(ctx context.Context) {
+	var compared lastStamp
 	for failing := false; backoff.Pause(ctx, limitsEvery); {
 		db := r.db.Load()
 		if db == nil || r.reader.Removing {
+			continue
+		}
+		stamp := r.definitionsStamp(db.stamps(ctx))
+		if compared.covers(stamp) {
 			continue
 		}
 		var err error
@@ -29,6 +34,7 @@ func (r *run) followLimits(ctx context.Context) {
 			r.log.Warn("the limits of a space cannot be compared with its table, and stay as they are", "err", err)
 		}
 		failing = err != nil
+		compared.record(stamp, !failing)
 	}
 }
 

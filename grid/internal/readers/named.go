@@ -33,11 +33,13 @@ type namedPass struct {
 	round uint64          // the last request of a wait before the pass began
 	after source.NamedKey // zero at its beginning
 	found namedFindings
+	keys  int // that it has met
 
 	// These are of the last complete pass. busySince is when keys were first left for a later one.
 	done        uint64
 	differences []string
 	busySince   time.Time
+	emptyAt     lastStamp // of the rows, if it has met no key
 }
 
 // namedFindings has an example for each table.
@@ -60,16 +62,21 @@ type namedState struct {
 }
 
 // stepNamed continues the pass. It returns the last round that is covered, and the differences.
-func (o *ownedTables) stepNamed(ctx context.Context, db *database, asked uint64) (done uint64, differences []string) {
+func (o *ownedTables) stepNamed(ctx context.Context, db *database, asked uint64, stamp string) (done uint64, differences []string) {
 	x := &o.named
 	namer, ok := db.Source.(source.KeyNamer)
 	if !ok {
 		return asked, nil
 	}
+	if x.emptyAt.covers(stamp) && x.done >= asked {
+		return x.done, x.differences
+	}
 	if x.after.Space == "" {
+		x.keys = 0
 		x.round, x.found = asked, namedFindings{map[string]string{}, map[string]string{}, map[string]string{}}
 	}
 	complete, err := o.continuePass(ctx, namer)
+	x.emptyAt.record(stamp, complete && x.keys == 0)
 	switch {
 	case err == nil && !complete:
 		wake.Signal(o.wake)
@@ -131,6 +138,7 @@ func (o *ownedTables) namedPage(ctx context.Context, namer source.KeyNamer, why 
 	if err != nil || len(keys) == 0 {
 		return false, err
 	}
+	o.named.keys += len(keys)
 	var settled []source.NamedKey
 	for rest := keys; len(rest) > 0; {
 		n := slices.IndexFunc(rest, func(k source.NamedKey) bool { return k.Space != rest[0].Space })

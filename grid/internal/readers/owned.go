@@ -42,6 +42,9 @@ type ownedTables struct {
 	named       namedPass
 	constraints constraintFollower
 	outage      outage
+	// versions are those of the tables, as of versionsAt.
+	versions   []string
+	versionsAt lastStamp
 }
 
 // refreshRequest asks the host to read columns of a table again.
@@ -112,6 +115,7 @@ func (o *ownedTables) loop(ctx context.Context) {
 		case <-ticker.C:
 		case <-o.wake:
 		case q := <-o.refreshes:
+			o.versionsAt = lastStamp{}
 			o.step(ctx)
 			q.done <- o.addRefresh(ctx, &q)
 		}
@@ -159,10 +163,14 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 		o.tables = o.newTables(db, from)
 	}
 	awaited := asked > o.progress.rounds().Done
-	versions, away := o.readCatalog(ctx, db, from, awaited)
+	var stamps source.Stamps
+	if !awaited {
+		stamps = db.stamps(ctx)
+	}
+	versions, away := o.readCatalog(ctx, db, from, awaited, stamps.Catalog)
 	done, differences = o.outage.note(away, asked, awaited, time.Now())
 	if away == nil {
-		asked, differences = o.stepNamed(ctx, db, asked) // the rereaders' round comes after its changes
+		asked, differences = o.stepNamed(ctx, db, asked, stamps.Rows) // the rereaders' round comes after its changes
 	} else {
 		differences = append(differences, o.named.differences...)
 	}
@@ -183,7 +191,7 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 		done, differences = min(done, report.round), append(differences, report.differences...)
 	}
 	if away == nil {
-		o.followConstraints(ctx, db)
+		o.followConstraints(ctx, db, stamps.Catalog)
 	}
 	if db.shares() {
 		report := o.outbox.lastReport()
@@ -199,10 +207,15 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 
 // readCatalog returns the versions of the tables. For a wait it also reads their layouts, so that the status shows a migration
 // before the round is done.
-func (o *ownedTables) readCatalog(ctx context.Context, db *database, from source.Rereader, awaited bool) ([]string, error) {
+func (o *ownedTables) readCatalog(ctx context.Context, db *database, from source.Rereader, awaited bool, stamp string) ([]string, error) {
+	if o.versionsAt.covers(stamp) {
+		return o.versions, nil
+	}
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	versions, err := from.OwnedVersions(limited)
+	o.versions = versions
+	o.versionsAt.record(stamp, err == nil)
 	if err != nil || !awaited {
 		return versions, err
 	}

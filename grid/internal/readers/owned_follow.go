@@ -119,17 +119,25 @@ func (f *follower) readChanged(ctx context.Context, events []source.Event) error
 	return nil
 }
 
-// refreshWritten is refresh for a table that the grid writes, whose changes the stream may have missed. The flush compares
-// the watermarks first, and brings a database that is behind up to date or waits for the operator.
+// flushBeforeRefresh precedes refreshWritten, once for all tables. The flush compares the watermarks first, and brings a
+// database that is behind up to date or waits for the operator.
+func (f *follower) flushBeforeRefresh(ctx context.Context, table int) error {
+	if _, err := f.owned.rereaderOf(ctx, table); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	if err := f.Grid.FlushSink(ctx, f.reader.Name); err != nil {
+		return fmt.Errorf("the reader waits for its sink: %w", err)
+	}
+	return nil
+}
+
+// refreshWritten is refresh for a table that the grid writes, whose changes the stream may have missed.
 func (f *follower) refreshWritten(ctx context.Context, db *database, table int) error {
 	x, err := f.owned.rereaderOf(ctx, table)
 	if err != nil {
 		return err
-	}
-	limited, cancel := context.WithTimeout(ctx, flushTimeout)
-	defer cancel()
-	if err := f.Grid.FlushSink(limited, f.reader.Name); err != nil {
-		return fmt.Errorf("the reader waits for its sink: %w", err)
 	}
 	pruning, err := f.pruneAnnounced(ctx, &f.reader)
 	if err != nil {

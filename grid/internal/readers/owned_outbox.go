@@ -47,12 +47,15 @@ func (b *outbox) lastReport() outboxReport {
 func (b *outbox) loop(ctx context.Context, reported chan struct{}) {
 	ticker := time.NewTicker(probeEvery)
 	defer ticker.Stop()
+	var handedAt lastStamp
 	for failed := false; ; {
+		var woken bool
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		case <-b.wake:
+			woken = true
 		}
 		db := b.db.Load()
 		if db == nil {
@@ -63,7 +66,11 @@ func (b *outbox) loop(ctx context.Context, reported chan struct{}) {
 			return
 		}
 		report := outboxReport{round: b.progress.rounds().Asked}
-		err := b.handOverAll(ctx, records)
+		var err error
+		if stamp := db.stamps(ctx).Rows; woken || report.round != b.lastReport().round || !handedAt.covers(stamp) {
+			err = b.handOverAll(ctx, records)
+			handedAt.record(stamp, err == nil)
+		}
 		if err == nil && !db.shares() {
 			return
 		}

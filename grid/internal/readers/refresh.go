@@ -63,15 +63,22 @@ func (f *follower) refreshAll(ctx context.Context, db *database, m *source.Migra
 	if err := f.awaitHead(ctx, db); err != nil {
 		return err
 	}
+	flushed := false
 	for i, stale := range m.Stale {
 		if !stale {
 			continue
 		}
+		var err error
 		refresh := f.refresh
 		if db.tables[i].Follow {
-			refresh = f.refreshWritten
+			if refresh = f.refreshWritten; !flushed {
+				err, flushed = f.flushBeforeRefresh(ctx, i), true
+			}
 		}
-		if err := refresh(ctx, db, i); err != nil {
+		if err == nil {
+			err = refresh(ctx, db, i)
+		}
+		if err != nil {
 			return fmt.Errorf("refresh of table %s: %w", db.tables[i].Name, err)
 		}
 		f.log.Info("a table has been read again", "table", db.tables[i].Name, "space", db.tables[i].Space)

@@ -49,7 +49,7 @@ type databaseError struct{ error }
 type rereader struct {
 	*run
 	from     source.Rereader
-	records  source.Sharer // nil if the source keeps none
+	records  source.Sharer // nil unless the reader has shared tables
 	table    int
 	name     string // of the table
 	def      *space.Definition
@@ -62,6 +62,8 @@ type rereader struct {
 	swept  uint64 // the epoch that it has covered
 	heads  []space.Seq
 	looked time.Time // at the sink's records
+	// noRecordsAt is the stamp of the rows at which there were none.
+	noRecordsAt lastStamp
 
 	mu struct {
 		sync.Mutex
@@ -73,6 +75,9 @@ type rereader struct {
 
 func (r *run) newRereader(db *database, from source.Rereader, table int, def *space.Definition, reported chan struct{}) *rereader {
 	records, _ := db.Source.(source.Sharer)
+	if !db.shares() {
+		records = nil
+	}
 	x := &rereader{
 		run: r, from: from, records: records, table: table, name: db.tables[table].Name, def: def,
 		reported: reported, planned: make(chan struct{}, 1), arrived: make(chan struct{}, 1),

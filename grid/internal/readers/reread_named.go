@@ -60,8 +60,12 @@ func (x *rereader) nameRecorded(ctx context.Context, now bool) error {
 	if x.records == nil || !now && time.Since(x.looked) < probeEvery {
 		return nil
 	}
+	stamp := x.db.Load().stamps(ctx).Rows
+	if !now && x.noRecordsAt.covers(stamp) {
+		return nil
+	}
 	keys, err := x.records.RecordedKeys(ctx, x.def.ID, maxRecordedKeys)
-	if err != nil {
+	if x.noRecordsAt.record(stamp, err == nil && len(keys) == 0); err != nil {
 		return databaseError{err}
 	}
 	x.looked = time.Now()

@@ -104,7 +104,8 @@ func (m *Manager) named(name string) (*cluster.Reader, error) {
 
 // prune answers source.DoPrune.
 func (m *Manager) prune(ctx context.Context, q *Request) (result source.Pruned, err error) {
-	err = m.eachTable(ctx, q.Reader, func(v *verifier, t *source.Table) error {
+	pruneTable := func(v *verifier) error {
+		t := &v.db.tables[v.table]
 		if t.Owner != source.OwnerGrid {
 			return nil
 		}
@@ -122,8 +123,9 @@ func (m *Manager) prune(ctx context.Context, q *Request) (result source.Pruned, 
 			result.Rows += n
 			return err
 		}
-		return v.findMissing(ctx)
-	})
+		return v.judgeMissing(ctx)
+	}
+	err = m.withVerifiers(ctx, q.Reader, func(tables verifiers) error { return tables.each(pruneTable) })
 	return result, err
 }
 

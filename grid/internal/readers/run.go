@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
 const (
@@ -67,11 +68,7 @@ func (r *run) loop(ctx context.Context) error {
 			r.close(db)
 		}
 	}()
-	probing.Go(func() {
-		for backoff.Pause(ctx, probeEvery) {
-			r.probe(ctx)
-		}
-	})
+	probing.Go(func() { r.probeChanges(ctx) })
 	probing.Go(func() { r.owned.loop(ctx) })
 	if !r.pause.paused {
 		probing.Go(func() { r.followLimits(ctx) })
@@ -106,7 +103,27 @@ func (r *run) loop(ctx context.Context) error {
 	}
 }
 
-// probe looks for altered tables, and measures how far the reader is behind the database.
+// probeChanges reads the stamps of the database until ctx ends, and probes what has changed.
+func (r *run) probeChanges(ctx context.Context) {
+	var log, layouts lastStamp
+	for backoff.Pause(ctx, probeEvery) {
+		db := r.db.Load()
+		if db == nil || r.reader.Removing || r.pause.paused {
+			continue
+		}
+		stamps := db.stampsWithin(ctx, 0)
+		if !log.covers(stamps.Log) {
+			log.record(stamps.Log, r.probeLog(ctx, db) == nil)
+		}
+		if stamp := r.definitionsStamp(stamps); !layouts.covers(stamp) {
+			wake.Signal(r.owned.wake)
+			layouts.record(stamp, r.probeLayouts(ctx, db) == nil)
+			log = lastStamp{} // a failure has made the head unknown
+		}
+	}
+}
+
+// probe measures how far the reader is behind the database, and looks for altered tables. Errors go into the status.
 func (r *run) probe(ctx context.Context) {
 	db := r.db.Load()
 	if db == nil || r.reader.Removing || r.pause.paused {
@@ -114,15 +131,30 @@ func (r *run) probe(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	if db.followed() {
-		log, err := db.Log(ctx)
-		r.progress.measured(log, err, time.Now())
+	_ = r.probeLog(ctx, db)
+	_ = r.probeLayouts(ctx, db)
+}
+
+func (r *run) probeLog(ctx context.Context, db *database) error {
+	if !db.followed() {
+		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	log, err := db.Log(ctx)
+	r.progress.measured(log, err, time.Now())
+	return err
+}
+
+func (r *run) probeLayouts(ctx context.Context, db *database) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
 	seen, err := readLayouts(ctx, db)
 	r.progress.observe(seen, false)
 	if err != nil && db.followed() {
 		r.progress.measured(source.Log{}, err, time.Now()) // without a head, no wait ends before the layouts are known
 	}
+	return err
 }
 
 // visibleHead returns 0 if the Head of the database's log needs no correction.

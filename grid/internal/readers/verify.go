@@ -58,6 +58,7 @@ type verifier struct {
 	table    int
 	id       space.ID
 	suspects [][]byte
+	all      verifiers // of the reader
 	// onMissing, if not nil, gets the keys of the rows that have no entry.
 	onMissing func(ctx context.Context, keys [][]byte) error
 }
@@ -70,16 +71,23 @@ type keyState struct {
 	columns []string // that differ, if there are both
 }
 
+// verifiers are those of some tables of one reader. They share a snapshot, and the wait before their suspects are judged.
+type verifiers []*verifier
+
 // verify compares the tables of a reader with their spaces.
 func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, err error) {
-	err = m.eachTable(ctx, name, func(v *verifier, t *source.Table) (err error) {
-		if !t.OnMiss {
-			err = v.findMissing(ctx)
+	err = m.withVerifiers(ctx, name, func(tables verifiers) error {
+		loaded := slices.DeleteFunc(slices.Clone(tables), func(v *verifier) bool { return v.db.tables[v.table].OnMiss })
+		if err := loaded.findMissing(ctx); err != nil {
+			return err
 		}
-		if err == nil {
-			err = v.findExtra(ctx)
+		if err := tables.each(func(v *verifier) error { return v.findExtra(ctx) }); err != nil {
+			return err
 		}
-		all = append(all, v.Comparison)
+		err := tables.judge(ctx)
+		for _, v := range tables {
+			all = append(all, v.Comparison)
+		}
 		return err
 	})
 	if err != nil {
@@ -91,8 +99,8 @@ func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, er
 	return all, nil
 }
 
-// eachTable waits for a reader, and calls fn with a verifier for each of its tables.
-func (m *Manager) eachTable(ctx context.Context, name string, fn func(*verifier, *source.Table) error) error {
+// withVerifiers waits for a reader, and calls fn with the verifiers of its tables.
+func (m *Manager) withVerifiers(ctx context.Context, name string, fn func(verifiers) error) error {
 	if err := m.Grid.WaitReader(ctx, name); err != nil {
 		return err
 	}
@@ -105,15 +113,62 @@ func (m *Manager) eachTable(ctx context.Context, name string, fn func(*verifier,
 		return err
 	}
 	defer m.close(db)
-	for i := range db.tables {
-		t := &db.tables[i]
+	all := make(verifiers, len(db.tables))
+	for i, t := range db.tables {
 		def, _ := m.router.State().Space(t.Space)
-		v := verifier{Manager: m, Comparison: Comparison{Table: t.Name, Space: t.Space}, reader: reader, db: db, table: i, id: def.ID}
-		if err := fn(&v, t); err != nil {
-			return fmt.Errorf("verify table %s: %w", t.Name, err)
+		all[i] = &verifier{Manager: m, Comparison: Comparison{Table: t.Name, Space: t.Space}, reader: reader, db: db, table: i, id: def.ID, all: all}
+	}
+	return fn(all)
+}
+
+func (all verifiers) each(fn func(*verifier) error) error {
+	for _, v := range all {
+		err := fn(v)
+		if _, named := errors.AsType[tableError](err); named {
+			return err
+		} else if err != nil {
+			return tableError{fmt.Errorf("verify table %s: %w", v.Table, err)}
 		}
 	}
 	return nil
+}
+
+// tableError is an error that names its table already.
+type tableError struct{ error }
+
+func (e tableError) Unwrap() error { return e.error }
+
+// findMissing goes through the rows of all tables in one snapshot. It leaves suspects to be judged.
+func (all verifiers) findMissing(ctx context.Context) (err error) {
+	if len(all) == 0 {
+		return nil
+	}
+	snapshot, err := all[0].db.Snapshot(ctx, false)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	return all.each(func(v *verifier) error { return v.findMissing(ctx, snapshot) })
+}
+
+// judge decides about the suspects of all tables.
+func (all verifiers) judge(ctx context.Context) error {
+	all = slices.DeleteFunc(slices.Clone(all), func(v *verifier) bool { return len(v.suspects) == 0 })
+	before := map[*verifier][]keyState{}
+	err := all.each(func(v *verifier) (err error) {
+		before[v], err = v.states(ctx, v.suspects)
+		return err
+	})
+	if err == nil && slices.ContainsFunc(all, func(v *verifier) bool { return v.db.tables[v.table].Owner == source.OwnerGrid }) {
+		err = all[0].Grid.FlushSink(ctx, all[0].reader.Name)
+	}
+	if err == nil && slices.ContainsFunc(all, (*verifier).whole) {
+		err = all[0].Grid.WaitReader(ctx, all[0].reader.Name)
+	}
+	if err != nil {
+		return err
+	}
+	return all.each(func(v *verifier) error { return v.decide(ctx, before[v]) })
 }
 
 // NoReader returns the error for a name that no reader has.
@@ -121,13 +176,16 @@ func NoReader(name string) error {
 	return &space.Error{Code: space.CodeNotFound, Detail: fmt.Sprintf("there is no reader %q", name), Hint: "spacegrid reader status lists the readers"}
 }
 
-// findMissing goes through the rows, for those whose entry is absent or differs.
-func (v *verifier) findMissing(ctx context.Context) (err error) {
-	snapshot, err := v.db.Snapshot(ctx, false)
-	if err != nil {
+// judgeMissing is findMissing and judge for one table, in a snapshot that has what earlier calls have deleted.
+func (v *verifier) judgeMissing(ctx context.Context) error {
+	if err := (verifiers{v}).findMissing(ctx); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	return v.all.judge(ctx)
+}
+
+// findMissing goes through the rows, for those whose entry is absent or differs.
+func (v *verifier) findMissing(ctx context.Context, snapshot source.Snapshot) error {
 	var keys, values [][]byte
 	flush := func() error {
 		entries, err := readEntries(ctx, v.router, v.id, keys)
@@ -139,7 +197,7 @@ func (v *verifier) findMissing(ctx context.Context) (err error) {
 		keys, values = keys[:0], values[:0]
 		return err
 	}
-	err = snapshot.Scan(ctx, v.table, func(row *source.Row) error {
+	err := snapshot.Scan(ctx, v.table, func(row *source.Row) error {
 		if v.Compared++; problemOf(row) != nil {
 			v.count(&v.Missing, row.Key)
 			return nil //nolint:nilerr // a row that cannot be an entry is a difference, not a failure
@@ -149,20 +207,17 @@ func (v *verifier) findMissing(ctx context.Context) (err error) {
 		}
 		return flush()
 	})
-	if err == nil {
-		err = flush()
-	}
 	if err != nil {
 		return err
 	}
-	return v.judge(ctx)
+	return flush()
 }
 
 // findExtra goes through the entries, for those without a row. For a table that is loaded on a miss, it
 // also compares the values.
 func (v *verifier) findExtra(ctx context.Context) error {
 	onMiss := v.db.tables[v.table].OnMiss
-	err := scan(ctx, v.router, v.id, nil, func(entries []space.Entry) error {
+	return scan(ctx, v.router, v.id, nil, func(entries []space.Entry) error {
 		keys := make([][]byte, len(entries))
 		for i := range entries {
 			keys[i] = entries[i].Key
@@ -179,38 +234,24 @@ func (v *verifier) findExtra(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return v.judge(ctx)
 }
 
 func (v *verifier) suspect(ctx context.Context, key []byte) error {
-	if v.suspects = append(v.suspects, key); len(v.suspects) < maxSuspects {
+	v.suspects = append(v.suspects, key)
+	count := 0
+	for _, other := range v.all {
+		count += len(other.suspects)
+	}
+	if count < maxSuspects {
 		return nil
 	}
-	return v.judge(ctx)
+	return v.all.judge(ctx)
 }
 
-// judge decides about the suspects.
-func (v *verifier) judge(ctx context.Context) error {
+// decide counts the suspects that still differ, and have not changed since their earlier states.
+func (v *verifier) decide(ctx context.Context, before []keyState) error {
 	keys := v.suspects
-	if v.suspects = nil; len(keys) == 0 {
-		return nil
-	}
-	before, err := v.states(ctx, keys)
-	if err != nil {
-		return err
-	}
-	if v.db.tables[v.table].Owner == source.OwnerGrid {
-		err = v.Grid.FlushSink(ctx, v.reader.Name)
-	}
-	if err == nil && v.whole() {
-		err = v.Grid.WaitReader(ctx, v.reader.Name)
-	}
-	if err != nil {
-		return err
-	}
+	v.suspects = nil
 	after, err := v.states(ctx, keys)
 	var missing [][]byte
 	for i, s := range after {
