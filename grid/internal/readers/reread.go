@@ -44,11 +44,12 @@ type databaseError struct{ error }
 //
 // One goroutine follows the space's changes, and notes the keys that clients write. The other reads their rows once
 // the sink's watermarks have passed those changes, and patches the fields that have no later change. A patch is not
-// written behind, so nothing circles. Nothing is stored: a rereader begins with a sweep over all entries.
+// written behind, so nothing circles. Rows that cannot differ are not read: see reread_verbatim.go.
+// Nothing is stored: a rereader begins with a sweep over all entries.
 type rereader struct {
 	*run
 	from     source.Rereader
-	records  source.Sharer // nil if the source keeps none
+	records  source.Sharer // nil unless the reader has shared tables
 	table    int
 	name     string // of the table
 	def      *space.Definition
@@ -61,6 +62,8 @@ type rereader struct {
 	swept  uint64 // the epoch that it has covered
 	heads  []space.Seq
 	looked time.Time // at the sink's records
+	// noRecordsAt is the stamp of the rows at which there were none.
+	noRecordsAt lastStamp
 
 	mu struct {
 		sync.Mutex
@@ -72,6 +75,9 @@ type rereader struct {
 
 func (r *run) newRereader(db *database, from source.Rereader, table int, def *space.Definition, reported chan struct{}) *rereader {
 	records, _ := db.Source.(source.Sharer)
+	if !db.shares() {
+		records = nil
+	}
 	x := &rereader{
 		run: r, from: from, records: records, table: table, name: db.tables[table].Name, def: def,
 		reported: reported, planned: make(chan struct{}, 1), arrived: make(chan struct{}, 1),
@@ -197,7 +203,7 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 		switch {
 		case c.moving > 0, stale && !x.passedHeads(result.standing):
 			result.again = true
-		case stale && result.standing.Letters, c.migrating > 0:
+		case stale && result.standing.letters, c.migrating > 0:
 			report.differences = append(report.differences, x.unfinished(plan.policy))
 		default:
 			report.migrated = plan.policy
@@ -211,9 +217,9 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 }
 
 // passedHeads reports whether the sink has handled all changes from before the last sweep.
-func (x *rereader) passedHeads(standing *source.Reread) bool {
+func (x *rereader) passedHeads(s *standing) bool {
 	for p, head := range x.heads {
-		if standing == nil || standing.Watermarks[space.PartitionID(p)].Seq < head {
+		if s == nil || s.watermarks[space.PartitionID(p)].Seq < head {
 			return false
 		}
 	}
