@@ -97,7 +97,7 @@ func TestCostOfAKnownMethod(t *testing.T) {
 			})
 		})
 		all := uint64(g.Partitions())
-		if table := c.Member(0).Node().State().Table; slices.Min(table) == slices.Max(table) {
+		if table := must(c.Member(0).Node().State(ctx)).Table; slices.Min(table) == slices.Max(table) {
 			all = 1 // the group's index answers the search
 		}
 		must(joinClub.Call(ctx, g, clubMember{ID: "a", Card: "1"}))
