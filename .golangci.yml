@@ -213,6 +213,9 @@ linters:
       # users' documentation. The module itself goes on using them.
       - linters: [staticcheck]
         text: 'SA1019: .* is deprecated: It is internal to the grid\.\s*$'
+      # The benchmark keeps these files of the guide unchanged, including what it does not call.
+      - path: ^internal/proof/apps/concert/tables\.go
+        linters: [unused]
       # A command prints, ends the process and logs to what it has.
       - path: ^cmd/
         linters: [revive, sloglint]

@@ -14,10 +14,10 @@ import (
 // requestMax bounds a request's body, as the grid's typed routes do.
 const requestMax = 64 << 10
 
-// Refusal is an answer of the application that has no effect. A stored function gives one with RAISE EXCEPTION.
-type Refusal string
+// RefusalError is an answer of the application that has no effect. A stored function gives one with RAISE EXCEPTION.
+type RefusalError string
 
-func (r Refusal) Error() string { return string(r) }
+func (r RefusalError) Error() string { return string(r) }
 
 // Call is a request with its sender.
 type Call[Request any] struct {
@@ -93,7 +93,7 @@ func (route Route[Request, Response]) run(ctx context.Context, s *Server, c Call
 
 // statusOf gives an error the status that it has at the grid's typed routes.
 func statusOf(err error) int {
-	if _, refused := errors.AsType[Refusal](err); refused {
+	if _, refused := errors.AsType[RefusalError](err); refused {
 		return http.StatusUnprocessableEntity
 	}
 	if errors.Is(err, pgx.ErrNoRows) {

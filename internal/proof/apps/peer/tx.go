@@ -22,7 +22,7 @@ func transact(ctx context.Context, conn *pgx.Conn, id string, f func(*Tx) ([]byt
 	tx := &Tx{conn: conn}
 	var recorded []byte
 	if id == "" {
-		tx.Queue("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+		tx.Queue("BEGIN READ ONLY, ISOLATION LEVEL REPEATABLE READ")
 	} else {
 		tx.Queue("BEGIN")
 		tx.Queue("SELECT pg_advisory_xact_lock(hashtextextended($1, 0))", id)

@@ -48,7 +48,7 @@ func placeByStatements(ctx context.Context, tx *peer.Tx, c peer.Call[cart]) (ord
 		return o, err
 	}
 	if earlier >= orderLimit {
-		return o, peer.Refusal(overLimit)
+		return o, peer.RefusalError(overLimit)
 	}
 	tx.Queue(`INSERT INTO orders (customer, total) SELECT $1, sum(price) FROM unnest($2::integer[]) c (id) JOIN items USING (id)
 		HAVING count(*) = cardinality($2) RETURNING id, total`, c.User, items).QueryRow(peer.Into(&o.ID, &o.Total))

@@ -44,6 +44,6 @@ CREATE TABLE order_lines (
 INSERT INTO items SELECT n, n %% 100 + 0.99 FROM generate_series(1, %d) n;
 INSERT INTO stock SELECT id, %d FROM items;
 INSERT INTO orders (customer, total) SELECT n || '@example.org', 8.97 FROM generate_series(1, %d) n;
-INSERT INTO order_lines SELECT o.id, i.id, i.id, price FROM orders o, items i WHERE i.id <= %d;`,
+INSERT INTO order_lines SELECT o.id, i.id AS line_no, i.id, price FROM orders o, items i WHERE i.id <= %d;`,
 		itemCount(size), initialStock, size.Existing, linesInOrder)
 }

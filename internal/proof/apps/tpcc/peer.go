@@ -97,7 +97,7 @@ func orderByStatements(ctx context.Context, tx *peer.Tx, c peer.Call[orderReques
 		return answer, err
 	}
 	if len(answer.Lines) < len(r.Lines) {
-		return answer, peer.Refusal(unknownItem)
+		return answer, peer.RefusalError(unknownItem)
 	}
 	answer.Total = totalOf(answer.Lines, discount, taxes)
 	return answer, nil

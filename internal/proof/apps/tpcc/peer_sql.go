@@ -31,14 +31,15 @@ const (
 	// addLines takes the warehouse, the district, the order, and arrays of items, suppliers and quantities. It returns the
 	// lines whose items exist.
 	addLines statement = `WITH wanted AS MATERIALIZED (
-			SELECT l.*, i.name, i.data, i.price * l.quantity AS amount
+			SELECT item, supplier, quantity, number, i.name, i.data, i.price * l.quantity AS amount
 			FROM unnest($4::integer[], $5::integer[], $6::integer[]) WITH ORDINALITY l (item, supplier, quantity, number)
 			JOIN item i ON i.id = l.item ORDER BY supplier, item),
 		taken AS (
 			UPDATE stock s SET quantity = s.quantity - l.quantity + CASE WHEN s.quantity - l.quantity < 10 THEN 91 ELSE 0 END,
 				ytd = ytd + l.quantity, orders = orders + 1, remote_orders = remote_orders + (s.w <> $1)::integer
 			FROM wanted l WHERE (s.w, s.item) = (l.supplier, l.item)
-			RETURNING l.*, s.quantity AS stock, substr(dist_info, 24 * $2 - 23, 24) AS dist_info, l.data LIKE '%ORIGINAL%' AND s.data LIKE '%ORIGINAL%' AS brand),
+			RETURNING l.number, l.item, l.supplier, l.quantity, l.name, l.amount, s.quantity AS stock,
+				substr(dist_info, 24 * $2 - 23, 24) AS dist_info, l.data LIKE '%ORIGINAL%' AND s.data LIKE '%ORIGINAL%' AS brand),
 		added AS (INSERT INTO order_line SELECT $1, $2, $3, number, item, supplier, NULL, quantity, amount, dist_info FROM taken)`
 	soldLines = addLines + ` SELECT name, stock, brand, amount FROM taken ORDER BY number`
 

@@ -99,7 +99,7 @@ INSERT INTO customer
     CASE n %% 10 WHEN 0 THEN 'BC' ELSE 'GC' END, 50000, n %% 50 / 100.0, -10, 10, 1, 0, left(repeat(md5(n::text), 16), 300 + n %% 201)
   FROM district, generate_series(1, %[3]d) n, mod(n, %[4]d) k, string_to_array('%[7]s', ' ') s;
 INSERT INTO history (customer_w, customer_d, customer, w, d, paid, amount, data) SELECT w, d, id, w, d, since, 10, first FROM customer;
-INSERT INTO item SELECT n, n, left(md5(n::text), 19), 1 + n * 37 %% 9901 / 100.0, md5(n::text) || CASE n %% 10 WHEN 0 THEN 'ORIGINAL' ELSE '' END
+INSERT INTO item SELECT n, n %% 1000, left(md5(n::text), 19), 1 + n * 37 %% 9901 / 100.0, md5(n::text) || CASE n %% 10 WHEN 0 THEN 'ORIGINAL' ELSE '' END
   FROM generate_series(1, %[2]d) n;
 INSERT INTO stock SELECT w.id, i.id, 10 + i.id * 13 %% 91, left(repeat(md5(i.name), 8), 240), 0, 0, 0, i.data FROM warehouse w, item i;
 INSERT INTO orders SELECT w, d, id, %[3]d + 1 - id, since, CASE WHEN id <= %[5]d THEN 1 + id %% 10 END, 5 + id %% 11, true FROM customer;

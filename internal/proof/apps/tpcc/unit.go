@@ -159,14 +159,23 @@ func (t *tables) orderStatus(_ context.Context, tx *grid.Tx, r statusRequest) (a
 	}
 	o := latest[0]
 	answer = statusResponse{Balance: c.Balance, Order: o.ID, Carrier: o.Carrier}
+	lines, err := t.appendLines(tx, nil, o)
+	for _, l := range lines {
+		answer.Lines = append(answer.Lines, lineStatus{Item: l.Item, Quantity: l.Quantity, Amount: l.Amount, Delivered: l.Delivered})
+	}
+	return answer, err
+}
+
+// appendLines reads an order's lines by their keys, which is cheaper than a search.
+func (t *tables) appendLines(tx *grid.Tx, lines []orderLine, o order) ([]orderLine, error) {
 	for n := range o.Lines {
 		l, err := t.lines.In(tx).Read(grid.Keys{o.W, o.D, o.ID, n + 1})
 		if err != nil {
-			return answer, err
+			return nil, err
 		}
-		answer.Lines = append(answer.Lines, lineStatus{Item: l.Item, Quantity: l.Quantity, Amount: l.Amount, Delivered: l.Delivered})
+		lines = append(lines, l)
 	}
-	return answer, nil
+	return lines, nil
 }
 
 // deliver delivers the oldest new order of each district that has one.
@@ -212,9 +221,16 @@ func (t *tables) stockLevel(_ context.Context, tx *grid.Tx, r levelRequest) (ans
 	if err != nil {
 		return answer, err
 	}
-	lines, err := t.lines.In(tx).Query(grid.Where("w = ? and d = ? and order_id >= ?", d.W, d.ID, d.NextOrder-recentOrders))
-	if err != nil {
-		return answer, err
+	// An index serves a range only in its last field, so a search for these orders' lines would scan the table.
+	var lines []orderLine
+	for id := d.NextOrder - recentOrders; id < d.NextOrder; id++ {
+		o, err := t.orders.In(tx).Read(grid.Keys{d.W, d.ID, id})
+		if err == nil {
+			lines, err = t.appendLines(tx, lines, o)
+		}
+		if err != nil {
+			return answer, err
+		}
 	}
 	seen := map[int32]bool{}
 	for _, l := range lines {
