@@ -213,3 +213,44 @@ func TestABatchSearchesItsOwnWrites(t *testing.T) {
 		}
 	})
 }
+
+// An ordered query in a batch ranks the uncommitted writes of the calls before it among the stored entries.
+func TestABatchRanksItsOwnWrites(t *testing.T) {
+	const calls = 60
+	for name, step := range map[string]int{"distinct ranks": 1, "ties": 3} {
+		t.Run(name, func(t *testing.T) {
+			gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+				c.Deploy(func() *processingunit.Unit {
+					u := processingunit.New("hall")
+					bookings, totals := processingunit.Space[stay](u, "bookings"), processingunit.Space[counter](u, "totals")
+					// Each call returns its number and the highest rank so far, and adds an entry.
+					takeBest.Handle(u, func(_ context.Context, tx *grid.Tx, _ ticketRequest) ([]int, error) {
+						total, err := totals.In(tx).Change("hot", grid.Add("n", 1))
+						if err != nil {
+							return nil, err
+						}
+						best, err := bookings.In(tx).QueryWith(grid.Template{"guest": "ann"}, grid.QueryOptions{OrderBy: "-rank", Limit: 1})
+						if err != nil {
+							return nil, err
+						}
+						n := int(total.N)
+						return []int{n, best[0].Rank}, bookings.In(tx).Write(stay{fmt.Sprint(n), "ann", n / step})
+					})
+					return u
+				})
+				g, ctx := c.Dial(), t.Context()
+				must(counters(t, g, "totals").Write(ctx, counter{Name: "hot"}))
+				must(must(grid.OpenSpace[stay](ctx, g, "bookings")).Write(ctx, stay{"0", "ann", 0}))
+				var wg sync.WaitGroup
+				for range calls {
+					wg.Go(func() {
+						if got, err := takeBest.Call(ctx, g, ticketRequest{Show: "hot"}); err != nil || got[1] != (got[0]-1)/step {
+							t.Errorf("the number and the highest rank are %v: %v", got, err)
+						}
+					})
+				}
+				wg.Wait()
+			})
+		})
+	}
+}

@@ -71,6 +71,13 @@ func AppendBinaryDecimal(dst, b []byte) (out []byte, ok bool) {
 }
 
 func appendIntegerText(dst, value []byte) ([]byte, error) {
+	// The parts of a key come as text, and nearly all are small.
+	if text, ok := stringOrBytes(value); ok {
+		n, err := strconv.ParseInt(string(text), 10, 64)
+		if out := strconv.AppendInt(dst, n, 10); err == nil && string(out[len(dst):]) == string(text) {
+			return out, nil
+		}
+	}
 	out, err := appendNumberText(dst, value)
 	text := out[len(dst):]
 	if err != nil || msgp.KindOf(value) == msgp.Int || string(text) == "NaN" {
