@@ -20,6 +20,7 @@ import (
 // server: what it returns is final. It fails with a *SchemaError if a mapped table has rows
 // of the partition that another sink wrote; BeginResync replaces those.
 func (w *Writer) Fence(ctx context.Context, f datapump.Fence) (standing datapump.Standing, err error) {
+	defer w.places.Store(nil) // new settings may have dropped some
 	err = w.transact(ctx, func(s *session) error {
 		if err := s.checkNumber(); err != nil {
 			return err

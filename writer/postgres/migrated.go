@@ -16,10 +16,11 @@ import (
 // commits only if the tables still have those versions.
 
 // outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text. It also reports whether a
-// table of $3 has a trigger, or one of $4 a rule.
-const outdatedQuery = `SELECT coalesce(min(name), ''), EXISTS (SELECT FROM pg_trigger WHERE tgrelid = ANY ($3) AND NOT tgisinternal AND tgenabled <> 'D')
-		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ($4) AND relhasrules)
-	FROM unnest($1::text[], $2::bigint[]) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
+// table of $3 has a trigger, or one of $4 a rule. It hides its arrays from the planner as traitsStamp does.
+const outdatedQuery = `SELECT coalesce(min(name), ''),
+		EXISTS (SELECT FROM pg_trigger WHERE tgrelid IN (SELECT unnest((SELECT $3::oid[]))) AND NOT tgisinternal AND tgenabled <> 'D')
+		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ((SELECT $4::oid[])::oid[]) AND relhasrules)
+	FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[])) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
 
 // migrations has the record that a session follows for each table that it has written.
 type migrations map[*layout]migration

@@ -29,7 +29,10 @@ type orderedSession struct {
 	*session
 	marks map[space.PartitionID]*mark
 	known places
-	held  *heldSet
+	// placesChanged says that a space may have been defined or dropped. Otherwise nextPlaces is for the next batch, or nil.
+	placesChanged bool
+	nextPlaces    *placesCache
+	held          *heldSet
 	// cascaded counts for each table the rows that were deleted, less the deletes of its own entries.
 	cascaded map[*layout]int64
 	// settled counts the transactions of the grid that have been written or held, and wrote says that one has changed rows.
@@ -115,6 +118,7 @@ func (w *Writer) transactOrderedOnce(ctx context.Context, fn func(*orderedSessio
 		return blockers.explain(ctx, err)
 	}
 	w.held.Store(o.held)
+	w.places.Store(o.nextPlaces)
 	if w.diverged.addCascaded(o.cascaded); o.retryLater {
 		w.exchangeSoon()
 	}
@@ -136,7 +140,7 @@ func (o *orderedSession) open() (err error) {
 	if err := o.checkTraits(); err != nil {
 		return err
 	}
-	if o.known, err = o.places(partitions); err != nil {
+	if err := o.loadPlaces(partitions); err != nil {
 		return err
 	}
 	return o.loadHeld()
@@ -196,7 +200,7 @@ func (o *orderedSession) apply(b *datapump.Batch, limit int) (next int, err erro
 	if err := o.writeAhead(ahead); err != nil || len(due) == 0 {
 		return 0, err
 	}
-	return 0, o.move(due)
+	return 0, o.moveAll(due)
 }
 
 // transactionsOf groups the changes of a batch by the numbers in their marks, in that order.
@@ -253,6 +257,7 @@ func (o *orderedSession) writeSpaceChanges(txns []*transaction) error {
 // writeItems writes changes as a sink without an order does.
 func (o *orderedSession) writeItems(items []item) error {
 	slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(a.partition, b.partition) })
+	o.placesChanged = o.placesChanged || slices.ContainsFunc(items, ofSpace)
 	return o.write(items, o.known)
 }
 
@@ -276,7 +281,7 @@ func (o *orderedSession) learnSpace(at place) error {
 	}
 	if o.w.adoptsSettings() && o.w.cfg.Definition != nil {
 		if def := o.w.cfg.Definition(at.space); def != nil && o.mapped[def.Name] != nil {
-			o.known[at] = o.mapped[def.Name]
+			o.known[at], o.placesChanged = o.mapped[def.Name], true
 			return o.putSpace(at.partition, def, o.known[at])
 		}
 	}

@@ -78,7 +78,7 @@ func (o *orderedSession) run(txns ...[]step) error {
 	for _, steps := range txns {
 		for i := range steps {
 			s := &steps[i]
-			if s.needsProbe() {
+			if s.needsProbe() && (len(txns) == 1 || !s.failsOnRow()) {
 				unsure = append(unsure, s)
 			}
 			if o.w.cfg.Journal && s.kind != stepCreated && !s.intermediate && (s.kind != stepDelete || s.change.Op == space.Removed) {
@@ -121,6 +121,13 @@ func (s *step) needsProbe() bool {
 	default:
 		return false
 	}
+}
+
+// failsOnRow reports whether the step must be refused if its key has a row, and the table's unique index sees to that. It is
+// then written optimistically with other transactions. A failure bisects those, and one that is alone is probed for the reason.
+func (s *step) failsOnRow() bool {
+	l := s.layout
+	return s.kind == stepCreate && s.ifAbsent && l.existing.spelling == spellingExact && !l.traits.possible() && len(l.traits.family) == 1
 }
 
 func (p *plan) add(s *step) error {

@@ -205,13 +205,13 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 	}
 }
 
-// pipeline sends statements without waiting for each result. Those of one row are prepared. The others are planned for
-// their number of rows, or for their partition.
+// pipeline sends statements without waiting for each result. Inserts and those of one row are prepared. The others are
+// planned for their number of rows, or for their partition.
 func (p *plan) pipeline(statements []statement) error {
 	o, b := p.o, &pgconn.Batch{}
 	for i := range statements {
 		sql, params := statements[i].text(nil)
-		if len(statements[i].rows) > 1 || statements[i].prunes() || !o.w.mayPrepare(sql) {
+		if len(statements[i].rows) > 1 && statements[i].verb != verbInsert || statements[i].prunes() || !o.w.mayPrepare(sql) {
 			b.ExecParams(sql, params, nil, formatsOf(statements[i].rows), nil)
 			continue
 		}
@@ -219,7 +219,7 @@ func (p *plan) pipeline(statements []statement) error {
 		if err != nil {
 			return &stepError{statements[i].step, 1, err}
 		}
-		b.ExecPrepared(prepared.Name, params, nil, nil)
+		b.ExecPrepared(prepared.Name, params, formatsOf(statements[i].rows), nil)
 	}
 	results, err := o.tx.Conn().PgConn().ExecBatch(o.ctx, b).ReadAll()
 	for i := range statements {

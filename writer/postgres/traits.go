@@ -68,13 +68,14 @@ const (
 
 	// traitsStamp changes with the columns, rules and row security of the tables $1, whose names are $2, and with the
 	// indexes, triggers, foreign keys and partitions of their family $3. Foreign keys have triggers on both sides.
-	traitsStamp = `SELECT concat(
-		(SELECT string_agg(xmin::text, ' ' ORDER BY attrelid, attnum) FROM pg_attribute WHERE attrelid = ANY ($1) AND attnum > 0), '/',
-		(SELECT string_agg(concat(relhasrules, row_security_active(oid)), ' ' ORDER BY oid) FROM pg_class WHERE oid = ANY ($1)), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid = ANY ($3)), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid = ANY ($3)), '/',
-		(SELECT string_agg(inhrelid::text, ' ' ORDER BY inhrelid) FROM pg_inherits WHERE inhparent = ANY ($3)), '/',
-		(SELECT string_agg(to_regclass(name)::oid::text, ' ') FROM unnest($2::text[]) name))`
+	// The subqueries hide the arrays from the planner, which would otherwise plan it anew for each batch.
+	traitsStamp = `WITH family AS (SELECT unnest((SELECT $3::oid[]))) SELECT concat(
+		(SELECT string_agg(xmin::text, ' ' ORDER BY attrelid, attnum) FROM pg_attribute WHERE attrelid = ANY ((SELECT $1::oid[])::oid[]) AND attnum > 0), '/',
+		(SELECT string_agg(concat(relhasrules, row_security_active(oid)), ' ' ORDER BY oid) FROM pg_class WHERE oid = ANY ((SELECT $1::oid[])::oid[])), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid IN (TABLE family)), '/',
+		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid IN (TABLE family)), '/',
+		(SELECT string_agg(inhrelid::text, ' ' ORDER BY inhrelid) FROM pg_inherits WHERE inhparent IN (TABLE family)), '/',
+		(SELECT string_agg(to_regclass(name)::oid::text, ' ') FROM unnest((SELECT $2::text[])) name))`
 )
 
 // traitsRow is a row of traitsQuery.

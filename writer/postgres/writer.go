@@ -42,8 +42,10 @@ type Writer struct {
 	// overwrote says that a resync has updated rows, and that some table has triggers.
 	overwrote atomic.Bool
 
-	held          atomic.Pointer[heldSet] // nil while a transaction has it, and after one has failed
-	prepared      sync.Map                // the statements of ordered batches that are prepared, as keys
+	held atomic.Pointer[heldSet] // nil while a transaction has it, and after one has failed
+	// places is what the last ordered batch has left for the next one, or nil.
+	places        atomic.Pointer[placesCache]
+	prepared      sync.Map // the statements of ordered batches that are prepared, as keys
 	preparedCount atomic.Int64
 
 	// mu is held while the tables are checked: whoever comes meanwhile needs what
