@@ -63,7 +63,7 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	row, exists := found.Rows[v.key]
 	absent, later := e.Version == 0, max(k.last, k.created) > v.watermark
 	loads := absent && exists && !found.Outside[v.key] && !def.Source.OnMiss
-	w.skipped = w.skipped || absent && k.inMemory // a claim hides it
+	w.skipped = w.skipped || absent && k.inMemory && !later // a claim may hide it
 	if record.Rejected && record.Seq <= k.restored {
 		w.obsolete[v.key] = record
 	}
