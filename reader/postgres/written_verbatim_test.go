@@ -9,8 +9,9 @@ import (
 )
 
 const (
+	// The source of mark does not show which column it sets, so a trigger with it causes no sweep.
 	plainTables = `CREATE TABLE p (id int PRIMARY KEY, n int); CREATE TABLE t (id int PRIMARY KEY, n int, s text);
-		CREATE FUNCTION mark() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.s = 'marked'; RETURN NEW; END$$;
+		CREATE FUNCTION mark() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RETURN jsonb_populate_record(NEW, '{"s": "marked"}'); END$$;
 		CREATE FUNCTION mark_all() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN UPDATE t SET s = 'marked'; RETURN NULL; END$$;
 		INSERT INTO p VALUES (1, 0); `
 	markTrigger = `CREATE TRIGGER mark BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION mark(); `
@@ -57,6 +58,8 @@ func TestRowsThatMayDifferAreReadBack(t *testing.T) {
 		},
 		"new trigger": {"", func(o *owned) {
 			o.sql(markTrigger)
+			o.commit(`t 2 {"id": 2}`)
+			o.converge()
 			o.commit(plainEntry)
 		}, markedEntry},
 		"trigger that is gone again": {"", func(o *owned) {
@@ -80,6 +83,8 @@ func TestRowsThatMayDifferAreReadBack(t *testing.T) {
 		}, markedEntry},
 		"new default": {"", func(o *owned) {
 			o.sql("ALTER TABLE t ALTER s SET DEFAULT current_user")
+			o.commit(`t 2 {"id": 2}`)
+			o.converge()
 			o.commit(`t 1 {"id": 1}`)
 		}, `{"id": 1, "s": "postgres"}`},
 		"SQL beside a waiting write": {"INSERT INTO t VALUES (1, 0, 'a')", func(o *owned) {
