@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -32,6 +33,7 @@ type idRefill struct {
 	store *idStore
 
 	checked time.Time // when the sequence was last read
+	seen    lastStamp // of the database's rows before that; an idle database is not asked again
 	absent  bool      // the table had no usable sequence then
 }
 
@@ -68,8 +70,12 @@ func (r *run) refillAll(ctx context.Context, refills []*idRefill) {
 	}
 	var trouble string
 	var away error // once the database has not answered in time, it is not asked for the other tables
+	var rows string
+	if slices.ContainsFunc(refills, func(x *idRefill) bool { return !x.checked.IsZero() && time.Since(x.checked) >= sequenceEvery }) {
+		rows = r.db.Load().stamps(ctx).Rows
+	}
 	for _, x := range refills {
-		reserve, err := x.step(ctx, away)
+		reserve, err := x.step(ctx, rows, away)
 		if errors.Is(err, context.DeadlineExceeded) {
 			away = err
 		}
@@ -87,8 +93,11 @@ func (r *run) refillAll(ctx context.Context, refills []*idRefill) {
 }
 
 // step fills the reserve if that is due, unless away says why the database is not asked. It returns the reserve as it
-// was last seen, also with an error, or nil if it could not be read.
-func (x *idRefill) step(ctx context.Context, away error) (*idReserve, error) {
+// was last seen, also with an error, or nil if it could not be read. rows is the database's stamp, and may be empty.
+func (x *idRefill) step(ctx context.Context, rows string, away error) (*idReserve, error) {
+	if time.Since(x.checked) >= sequenceEvery && x.seen.covers(rows) {
+		x.checked = time.Now()
+	}
 	recent := time.Since(x.checked) < sequenceEvery
 	if recent && x.absent {
 		return newIDReserve(), nil
@@ -105,6 +114,7 @@ func (x *idRefill) step(ctx context.Context, away error) (*idReserve, error) {
 	for more := true; more && err == nil; {
 		more, err = x.draw(ctx, &reserve)
 	}
+	x.seen.record(rows, err == nil)
 	return reserve, err
 }
 
