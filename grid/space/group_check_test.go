@@ -216,3 +216,26 @@ func TestACountCheckNeedsItsWholeGroup(t *testing.T) {
 	private.Space.FormGroup(partitions[:1], new(sync.Mutex))
 	want("after a partition has left", command(check), space.CodeConflict)
 }
+
+// The check of a foreign key counts a child that has been claimed since an earlier check, which no index has any more.
+func TestACountCheckSeesAClaimedEntry(t *testing.T) {
+	var partitions []*space.Partition
+	for id := range space.PartitionID(2) {
+		p := space.New(id, testHistory)
+		apply(t, p, 1, space.LevelCommand(space.LevelIndexChecks))
+		apply(t, p, 1, space.DefineCommand(groupDefinition(byValue)))
+		partitions = append(partitions, p)
+	}
+	private.Space.FormGroup(partitions, new(sync.Mutex))
+	check := func(alsoHidden uint64) space.Code {
+		o := space.Op{Code: space.OpCheckMatch, Space: 2, Template: encode(map[string]any{"a": 1}), Target: alsoHidden}
+		private.Space.CountCheck(&o, 2, 0, 0)
+		return apply(t, partitions[0], 1, command(o)).Results[0].Code
+	}
+	before := check(1)
+	apply(t, partitions[1], 1, command(fields("child", map[string]any{"a": 1})))
+	apply(t, partitions[1], 1, command(space.Op{Code: space.OpClaim, Space: 2, Key: []byte("child"), Lease: time.Minute}))
+	if visible, all := check(0), check(1); before != space.OK || visible != space.OK || all != space.CodeConflict {
+		t.Errorf("before the child: %v; then for visible entries: %v; and for all: %v", before, visible, all)
+	}
+}
