@@ -93,7 +93,8 @@ func (h *hostedHandler) remember(ops []space.Op, call *cluster.Invocation, answe
 	return append(ops, space.Op{Code: space.OpWrite, Home: call.Partition, Space: answers, Key: key, Value: value, Kind: Fields, Lease: h.Remember}), nil
 }
 
-// recall reads the deduplication record of a call. If there is none, it returns the start of a new one.
+// recall reads the deduplication record of a call. If there is none, it returns the start of a new one, or for a
+// lookup the refusal that says so.
 func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, err error) {
 	body := tx.handler.call.Body
 	if h.Identity != nil {
@@ -101,6 +102,9 @@ func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, e
 	}
 	request := space.Fingerprint(body)
 	kept, err := tx.read(answerSpace, key, true)
+	if _, lookup := hosting.CutLookup(tx.handler.call.ID); lookup && errors.Is(err, ErrNotFound) {
+		return dedupRecord{Refused: true, Code: hosting.CodeUnrecorded, Message: "no outcome is recorded for this request id"}, true, nil
+	}
 	if errors.Is(err, ErrNotFound) {
 		return dedupRecord{Request: request}, false, nil
 	}
@@ -137,9 +141,10 @@ func (a *dedupRecord) appendTo(ops []space.Op) []space.Op {
 // prefixed with the lowest numeric {tag} that maps to the call's partition. Every hash slot has
 // such a tag.
 func dedupKey(call *cluster.Invocation, partitions int) []byte {
+	id, _ := hosting.CutLookup(call.ID)
 	name := make([]byte, 0, 256)
 	name = wire.AppendString(wire.AppendString(name, call.Unit), call.Handler)
-	name = wire.AppendString(wire.AppendBytes(name, call.Key), call.ID)
+	name = wire.AppendString(wire.AppendBytes(name, call.Key), id)
 	sum := sha256.Sum256(name)
 	tag := partitionTags(partitions)[call.Partition]
 	return hex.AppendEncode(append(make([]byte, 0, len(tag)+32), tag...), sum[:16])

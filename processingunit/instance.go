@@ -145,7 +145,7 @@ func (u *Unit) host(g *grid.Grid, handles bool, unhealthy error) (*dispatch.Host
 		task := host.Task(u.name, hosting.Route, rt.pattern, c.Logger)
 		routes[rt.pattern] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { rt.serve(task, w, r) })
 	}
-	spec.Routes = httproute.NewTable(routes, withOriginGates(parts.routes, guard(parts, routes))).WithErrorWriters(errorWriters(parts.routes))
+	spec.Routes = httproute.NewTable(routes, withOriginGates(parts.routes, guard(g, parts, routes))).WithErrorWriters(errorWriters(parts.routes))
 	if len(parts.checks)+len(parts.onStop) == 0 {
 		return host.Dispatcher().Host(spec, nil)
 	}

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
+	"github.com/spacegrid/spacegrid/processingunit/internal/jsonroute"
 )
 
 // The refusals of [Room.Spend], with the codes "ticket-spent" and "ticket-invalid".
@@ -49,6 +51,13 @@ type RoomOptions struct {
 	// PerAddress is how many places in the queue the anonymous visitors of one address get from one process in an
 	// hour; default 300. A login gets 5.
 	PerAddress int
+	// TrustedProxies are the addresses and networks of all proxies before the unit, such as "10.0.0.0/8" and a CDN's. Only they
+	// are believed when they name the address before their own. An empty list trusts nobody. The default, nil, trusts every private
+	// address, which a visitor can abuse behind a load balancer that passes TCP through; the room logs a warning when it relies on that.
+	TrustedProxies []string
+	// AddressHeader is the header to which those proxies append, or which they overwrite; default "X-Forwarded-For". It may be
+	// "Forwarded", or one with a single address, such as "CF-Connecting-IP".
+	AddressHeader string
 	// Page writes the HTML for a visitor who is not admitted, in place of a plain page in English. The status and the
 	// header have been sent, and make the browser reload.
 	Page func(w http.ResponseWriter, r *http.Request, p Place)
@@ -82,7 +91,7 @@ type Room struct {
 type waitingRoom interface {
 	Open(ctx context.Context, g *grid.Grid, log *slog.Logger) error
 	Stop()
-	Admit(w http.ResponseWriter, r *http.Request) bool
+	Admit(w http.ResponseWriter, r *http.Request, replay room.Replay) bool
 	Observe(handler http.Handler) http.Handler
 	Spend(tx *grid.Tx, ticket string) error
 	SetClosed(tx *grid.Tx, closed bool, message string) error
@@ -96,7 +105,7 @@ type waitingRoom interface {
 // The place is a signed ticket, in a cookie or the header Spacegrid-Ticket, which every instance of the unit accepts. So
 // it outlasts reloads, updates and failovers, and those who wait cost the members nothing.
 //
-// WaitingRoom panics unless name has 1 to 32 letters, digits, hyphens and underscores, or if a limit is out of range.
+// WaitingRoom panics unless name has 1 to 32 letters, digits, hyphens and underscores, or if an option is invalid.
 // Deployment fails if the unit lacks one of o.Routes, or if two rooms would guard one route.
 func WaitingRoom(u *Unit, name string, o RoomOptions) *Room {
 	c := room.Config{
@@ -106,7 +115,9 @@ func WaitingRoom(u *Unit, name string, o RoomOptions) *Room {
 	if o.Page != nil {
 		c.Page = func(w http.ResponseWriter, r *http.Request, p room.Place) { o.Page(w, r, Place(p)) }
 	}
-	if err := c.Limits.Check(); err != nil {
+	var err error
+	c.Proxies, err = room.ParseProxies(o.TrustedProxies, o.AddressHeader)
+	if err := cmp.Or(err, c.Limits.Check()); err != nil {
 		panic(fmt.Sprintf("processingunit: waiting room %q of unit %q: %v", name, u.name, err))
 	}
 	if !roomName.MatchString(name) || o.PerAddress < 0 {
@@ -166,7 +177,7 @@ func (parts *instanceParts) withoutTickets(request []byte) []byte {
 }
 
 // guard puts the handlers of routes behind their rooms, and returns the checks for the process at which a request enters.
-func guard(parts *instanceParts, handlers map[string]http.Handler) map[string]httproute.Gate {
+func guard(g *grid.Grid, parts *instanceParts, handlers map[string]http.Handler) map[string]httproute.Gate {
 	gates := map[string]httproute.Gate{}
 	for _, rt := range parts.routes {
 		i := slices.IndexFunc(parts.rooms, func(r *Room) bool { return slices.Contains(r.routes, rt.pattern) })
@@ -177,8 +188,20 @@ func guard(parts *instanceParts, handlers map[string]http.Handler) map[string]ht
 		if i < 0 || strings.HasPrefix(rt.pattern, http.MethodOptions) {
 			continue
 		}
-		guarding := parts.rooms[i].room
-		handlers[rt.pattern], gates[rt.pattern] = guarding.Observe(handlers[rt.pattern]), guarding.Admit
+		guarding, replay := parts.rooms[i].room, replayOf(g, rt.handler)
+		handlers[rt.pattern] = guarding.Observe(handlers[rt.pattern])
+		gates[rt.pattern] = func(w http.ResponseWriter, r *http.Request) bool { return guarding.Admit(w, r, replay) }
 	}
 	return gates
+}
+
+// replayOf returns nil unless a handler is a typed route. A plain one chooses its request ids itself.
+func replayOf(g *grid.Grid, handler http.Handler) room.Replay {
+	typed, ok := handler.(*jsonroute.Route)
+	if !ok {
+		return nil
+	}
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		return engine.Router(g).State().Level >= space.LevelIndexChecks && typed.Replay(w, r)
+	}
 }

@@ -109,7 +109,8 @@ const (
 	// floats, arrays, collations and all years as SQL does, or are refused.
 	LevelColumns Level = 24
 
-	// LevelIndexChecks lets a transaction validate a search by an index with one check for all partitions of a group.
+	// LevelIndexChecks lets a transaction validate a search by an index with one check for all partitions of a group. It
+	// also lets a call ask for the recorded outcome of a request id without running.
 	LevelIndexChecks Level = 25
 
 	// NewestLevel is the highest one that this program knows.

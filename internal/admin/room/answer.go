@@ -11,44 +11,6 @@ import (
 	"time"
 )
 
-// cookieAge outlasts any queue. A cookie without an age would be lost with the browser's window.
-const cookieAge = 7 * 24 * time.Hour
-
-func cookieName(unit, name string) string {
-	return "spacegrid." + url.QueryEscape(unit) + "." + url.QueryEscape(name)
-}
-
-// cookieOf returns the name of a login's cookie. Each has its own, so that a visitor who logs out and in again keeps the place.
-func (r *Room) cookieOf(user uint64) string {
-	if user == 0 {
-		return r.cookie
-	}
-	return r.cookie + "." + strconv.FormatUint(user, 36)
-}
-
-// cookies returns the tickets of the visitor's login, and from before the login.
-func (v *visit) cookies() (texts []string) {
-	if c, err := v.r.Cookie(v.room.cookieOf(v.user)); err == nil {
-		texts = append(texts, c.Value)
-	}
-	if c, err := v.r.Cookie(v.room.cookie); err == nil && v.user != 0 {
-		texts = append(texts, c.Value)
-	}
-	return texts
-}
-
-// give sends a ticket to the visitor.
-func (v *visit) give(t *ticket, text string) {
-	v.w.Header().Set(Header, text)
-	if v.r.Header.Get("Sec-Fetch-Site") == "cross-site" && v.r.Method != http.MethodGet {
-		return // the browser has withheld its cookie, which this one would replace
-	}
-	http.SetCookie(v.w, &http.Cookie{ //nolint:gosec // a browser would drop a secure cookie of a site without TLS
-		Name: v.room.cookieOf(t.user), Value: text, Path: "/", MaxAge: int(cookieAge.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode,
-		Secure: v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https",
-	})
-}
-
 // answerJSON is the body of a response that does not admit. Its first fields are those of a typed route's errors.
 type answerJSON struct {
 	Refusal     string `json:"refusal"`
@@ -71,7 +33,7 @@ func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
 	switch asPage := v.begin(status, retry); {
 	case !asPage:
 		v.writeJSON(&answerJSON{
-			Refusal: refusal, Error: title + " " + text, Effect: "none", State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
+			Refusal: refusal, Error: title + " " + text, Effect: v.effect(), State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
 			Replaced: p.Replaced, Ticket: ticket,
 		})
 	case v.room.config.Page != nil:
@@ -87,7 +49,15 @@ func (v *visit) refuse(status int, refusal, text string, retry time.Duration) {
 		v.writePage(http.StatusText(status), text, retry > 0)
 		return
 	}
-	v.writeJSON(&answerJSON{Refusal: refusal, Error: text, Effect: "none"})
+	v.writeJSON(&answerJSON{Refusal: refusal, Error: text, Effect: v.effect()})
+}
+
+// effect is that of a request which is not admitted. One with a key may be a repeat, whose first attempt is still on its way.
+func (v *visit) effect() string {
+	if v.hasKey() {
+		return "unknown"
+	}
+	return "none"
 }
 
 func (v *visit) writeJSON(a *answerJSON) {

@@ -1,10 +1,6 @@
 package room
 
 import (
-	"net/http"
-	"net/netip"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -53,34 +49,4 @@ func (l *limiter[Client]) refund(c Client) {
 	if full, known := l.young[c]; known {
 		l.young[c] = full - l.interval
 	}
-}
-
-// clientAddress returns the address of a visitor, or the /64 network for IPv6, since one household has all of that. Only a
-// proxy on a private address is believed when it names the one before it in X-Forwarded-For.
-func clientAddress(r *http.Request) [16]byte {
-	addr := parseAddress(r.RemoteAddr)
-	for _, hop := range slices.Backward(strings.Split(strings.Join(r.Header["X-Forwarded-For"], ","), ",")) {
-		before := parseAddress(strings.TrimSpace(hop))
-		if !before.IsValid() || addr.IsGlobalUnicast() && !addr.IsPrivate() && !sharedAddresses.Contains(addr) {
-			break
-		}
-		addr = before
-	}
-	b := addr.As16()
-	if addr.Is6() {
-		clear(b[8:])
-	}
-	return b
-}
-
-// sharedAddresses (RFC 6598) are those of the proxies in some clouds.
-var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
-
-// parseAddress takes an address with or without a port. It returns the zero address for anything else.
-func parseAddress(text string) netip.Addr {
-	if withPort, err := netip.ParseAddrPort(text); err == nil {
-		return withPort.Addr().Unmap()
-	}
-	addr, _ := netip.ParseAddr(text)
-	return addr.Unmap()
 }

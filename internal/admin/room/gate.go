@@ -2,6 +2,7 @@ package room
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -22,6 +23,8 @@ const (
 	askForNew = "new"
 	// placesPerUser is how many places in the queue one login gets in an hour.
 	placesPerUser = 5
+	// minLookups is the least number of lookups for an unknown request id that an address or a login gets in an hour.
+	minLookups = 100
 	// While others wait, one ticket is good for requestsPerTicket in each ticketPeriod, so that it cannot admit a crowd.
 	requestsPerTicket = 500
 	ticketPeriod      = 10 * time.Second
@@ -39,17 +42,27 @@ type visit struct {
 	user  uint64
 	// replaced is as in Place.
 	replaced string
+	// embedded says that the visitor's cookie is, or will be, the one with embeddedSuffix.
+	embedded bool
 }
 
+// Replay answers a repeated request with its recorded outcome, and reports whether it has. It never runs the request.
+type Replay func(http.ResponseWriter, *http.Request) bool
+
 // Admit reports whether a request may go on to its route. If not, it has answered it. It blocks while a number is drawn.
-func (r *Room) Admit(w http.ResponseWriter, req *http.Request) bool {
-	v := &visit{room: r, store: r.store.Load(), w: w, r: req}
+// replay is nil for a route that keeps no outcomes.
+func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bool {
+	v := &visit{room: r, store: r.store.Load(), w: w, r: req, embedded: isEmbedded(req)}
 	if !v.login() {
 		return false
 	}
 	s := r.current(req.Context())
 	t, held := v.presented(s)
 	if !held {
+		// A buyer may have lost the ticket with the response. Those who hold a place have been looked up when they drew it.
+		if v.mustQueue(s) && v.replayed(s, replay) {
+			return false
+		}
 		if s, held = v.draw(s, &t); !held {
 			return false
 		}
@@ -127,12 +140,13 @@ func callLogin(login func(*http.Request) (string, error), r *http.Request) (user
 
 // presented returns the valid ticket of the request, if it has one. Otherwise it notes what is wrong with the one that it has.
 func (v *visit) presented(s *snapshot) (ticket, bool) {
-	texts, wantsNew := []string{v.r.Header.Get(Header)}, v.r.Header.Get(Header) == askForNew
-	if texts[0] == "" || wantsNew {
-		texts = v.cookies()
+	offers, wantsNew := []offer{{v.r.Header.Get(Header), v.embedded}}, v.r.Header.Get(Header) == askForNew
+	if offers[0].text == "" || wantsNew {
+		offers = v.cookies()
 	}
-	for _, text := range texts {
-		t, signed := v.store.secret.verify(text)
+	for _, o := range offers {
+		v.embedded = o.embedded
+		t, signed := v.store.secret.verify(o.text)
 		switch standing, _ := s.judge(&t); {
 		case !signed || t.room != s.progress.ID:
 			v.replaced = "invalid"
@@ -150,6 +164,42 @@ func (v *visit) presented(s *snapshot) (ticket, bool) {
 	return ticket{}, false
 }
 
+// mustQueue reports whether a new visitor may have to wait.
+func (v *visit) mustQueue(s *snapshot) bool {
+	return s.settings.phase(&s.progress, v.store.g.Wall()) != Open || s.progress.Drawn+v.room.rounds.pending() >= s.progress.Serving ||
+		s.settings.limits().Active > 0
+}
+
+func (v *visit) hasKey() bool {
+	return v.r.Header.Get("Idempotency-Key") != "" && v.r.Method != http.MethodGet && v.r.Method != http.MethodHead
+}
+
+// replayed answers a repeat with its first answer. Each lookup is a request to a member, so a client gets only so many that
+// find nothing.
+func (v *visit) replayed(s *snapshot, replay Replay) bool {
+	if replay == nil || !v.hasKey() {
+		return false
+	}
+	address := v.address()
+	if v.user != 0 {
+		address = [16]byte{}
+		binary.BigEndian.PutUint64(address[:], v.user)
+	}
+	if v.room.lookups.take(address) > 0 {
+		return false
+	}
+
+	// The first attempt had a ticket, and any ticket counts as the same. This one admits nobody.
+	presented := v.r.Header[Header]
+	defer func() { v.r.Header[Header] = presented }()
+	v.r.Header.Set(Header, v.store.secret.sign(&ticket{room: ^s.progress.ID}))
+	if !replay(v.w, v.r) {
+		return false
+	}
+	v.room.lookups.refund(address)
+	return true
+}
+
 // draw gives t the next number, and returns the room after that. If it cannot, it answers the request.
 func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
 	phase, r := s.settings.phase(&s.progress, v.store.g.Wall()), v.room
@@ -159,7 +209,7 @@ func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
 	}
 	// Clients without cookies draw with every request, which harms nobody while there is no queue.
 	refund := func() {}
-	if phase != Open || s.progress.Drawn+r.rounds.pending() >= s.progress.Serving || s.settings.limits().Active > 0 {
+	if v.mustQueue(s) {
 		var wait time.Duration
 		if wait, refund = v.takePlace(); wait > 0 {
 			text := fmt.Sprintf("This address or login has taken too many places in the queue. Keep the cookie or the header %s between requests.", Header)
@@ -194,8 +244,21 @@ func (v *visit) takePlace() (wait time.Duration, refund func()) {
 	if v.user != 0 {
 		return v.room.byUser.take(v.user), func() { v.room.byUser.refund(v.user) }
 	}
-	address := clientAddress(v.r)
+	address := v.address()
 	return v.room.byAddress.take(address), func() { v.room.byAddress.refund(address) }
+}
+
+// address returns the visitor's, and warns once if that rests on a header from a proxy that nobody has named.
+func (v *visit) address() [16]byte {
+	proxies := &v.room.config.Proxies
+	address, forwarded := proxies.clientAddress(v.r)
+	if forwarded && !proxies.named {
+		v.room.proxyLogged.Do(func() {
+			v.room.log.Warn("the waiting room believes a visitor's address from a header, which the visitor can forge unless the proxy appends to it;"+
+				" name your proxies in RoomOptions.TrustedProxies, or give an empty list", "proxy", v.r.RemoteAddr)
+		})
+	}
+	return address
 }
 
 func (v *visit) answerPlace(s *snapshot, t *ticket, position int64) {

@@ -173,6 +173,13 @@ func (p *progress) admit(in *stepInput, elapsed time.Duration, congested bool) {
 	if most := p.Expired + in.spent + in.limits.Active; in.limits.Active > 0 && p.Serving >= most {
 		p.Serving, limitedBy = max(most, before), "active"
 	}
+	if limitedBy == "active" {
+		// Until sales show that places come free sooner, each takes a whole stay.
+		used = min(used, float64(in.limits.Active)/in.limits.Stay.Seconds())
+		if in.spent == 0 {
+			p.Pace = min(p.Pace, used)
+		}
+	}
 	p.LimitedBy = limitedBy
 	if p.waiting() == 0 {
 		p.LimitedBy, p.Pace = "", 0
@@ -203,5 +210,14 @@ func (p *progress) expire(stay time.Duration) {
 		points = append(points, checkpoint{p.Age, p.Age, p.admitted()})
 	}
 	p.Checkpoints = points
-	p.Shuffles = slices.DeleteFunc(slices.Clone(p.Shuffles), func(s shuffle) bool { return s.To <= p.Expired })
+
+	// A later shuffle moves positions of an earlier one that it overlaps, so those expire together.
+	keep := slices.IndexFunc(p.Shuffles, func(s shuffle) bool { return s.To > p.Expired })
+	if keep < 0 {
+		keep = len(p.Shuffles)
+	}
+	for keep > 0 && keep < len(p.Shuffles) && p.Shuffles[keep].From < p.Shuffles[keep-1].To {
+		keep--
+	}
+	p.Shuffles = p.Shuffles[keep:]
 }

@@ -1,6 +1,7 @@
 package room
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -197,8 +198,78 @@ func TestClientAddress(t *testing.T) {
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)
 		r.RemoteAddr, r.Header["X-Forwarded-For"] = c[0], strings.Split(c[1], "|")
-		if got := netip.AddrFrom16(clientAddress(r)).Unmap().String(); got != c[2] {
-			t.Errorf("%v: %s", c, got)
+		if got, _ := new(Proxies).clientAddress(r); netip.AddrFrom16(got).Unmap().String() != c[2] {
+			t.Errorf("%v: %s", c, netip.AddrFrom16(got))
+		}
+	}
+}
+
+func TestOnlyNamedProxiesAreBelieved(t *testing.T) {
+	cdn := []string{"10.0.0.1", "203.0.113.0/24"}
+	for _, c := range []struct {
+		trusted                   []string
+		header, peer, value, want string
+	}{
+		{cdn, "", "10.0.0.1:1", "192.0.2.9, 198.51.100.1, 203.0.113.5", "198.51.100.1"},
+		{cdn, "", "10.0.0.2:1", "198.51.100.1", "10.0.0.2"},
+		{cdn, "", "10.0.0.1:1", "198.51.100.1, 10.0.0.7", "10.0.0.7"},
+		{[]string{}, "", "10.0.0.1:1", "198.51.100.1", "10.0.0.1"},
+		{cdn, "forwarded", "10.0.0.1:1", `for=192.0.2.9, proto=https;For="[2001:db8::1]", for="203.0.113.5:80";by=x`, "2001:db8::"},
+		{cdn, "forwarded", "10.0.0.1:1", "for=_hidden", "10.0.0.1"},
+		{cdn, "CF-Connecting-IP", "203.0.113.5:1", "198.51.100.1", "198.51.100.1"},
+	} {
+		proxies, err := ParseProxies(c.trusted, c.header)
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)
+		r.RemoteAddr, r.Header[defaultAddressHeader] = c.peer, []string{"192.0.2.66"}
+		r.Header.Set(cmp.Or(c.header, defaultAddressHeader), c.value)
+		if got, _ := proxies.clientAddress(r); err != nil || netip.AddrFrom16(got).Unmap().String() != c.want {
+			t.Errorf("%v: %s, %v", c, netip.AddrFrom16(got), err)
+		}
+	}
+	if _, err := ParseProxies([]string{"proxy.example"}, ""); err == nil {
+		t.Error("a host name is accepted")
+	}
+}
+
+// A second start shuffles some of the first one's visitors again. No ticket changes its position when the first range expires.
+func TestPositionsOutlastAnEarlierShuffle(t *testing.T) {
+	s := newSimulation(Limits{PerMinute: 180, Stay: 4 * time.Second}, 0)
+	start := func(visitors int64) {
+		s.in.early, s.in.phase = true, BeforeStart
+		s.run(tick)
+		s.Drawn += visitors
+		s.in.early, s.in.phase = false, Open
+		s.run(tick)
+	}
+	start(20)
+	for s.Serving < 7 {
+		s.run(tick)
+	}
+	start(50)
+	if len(s.Shuffles) != 2 {
+		t.Fatalf("shuffles: %v", s.Shuffles)
+	}
+	for first := s.progress; s.Expired < s.Drawn; s.run(tick) {
+		for number := range s.Drawn {
+			if was, is := first.position(number), s.position(number); was != is && max(was, is) >= s.Expired {
+				t.Fatalf("number %d has moved from %d to %d, when %d had expired", number, was, is, s.Expired)
+			}
+		}
+	}
+	if len(s.Shuffles) != 0 {
+		t.Errorf("shuffles at the end: %v", s.Shuffles)
+	}
+}
+
+// While nobody buys, the estimate is that of whole stays, whether or not the load was the limit at first.
+func TestEstimateFollowsTheActiveLimit(t *testing.T) {
+	for _, active := range []int64{2, 1000} {
+		limits := Limits{Active: active, Stay: 10 * time.Minute}
+		s := newSimulation(limits, 10*active)
+		s.run(15 * time.Second)
+		place, _ := (&snapshot{settings: settings{Declared: limits}, progress: s.progress}).place(6*active, time.Time{}, 0)
+		if place.Wait < 50*time.Minute || place.Wait > 61*time.Minute {
+			t.Errorf("with %d active, a turn in an hour is said to come in %v", active, place.Wait)
 		}
 	}
 }

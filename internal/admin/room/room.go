@@ -32,6 +32,7 @@ type Config struct {
 	Page  func(w http.ResponseWriter, r *http.Request, p Place)
 	// PerAddress is how many places in the queue one address gets in an hour.
 	PerAddress int
+	Proxies    Proxies
 	// Runs is how many requests the process runs at a time.
 	Runs int
 }
@@ -53,8 +54,10 @@ type Room struct {
 	woken       atomic.Int64 // the first request after an idle time, since epoch
 	running     atomic.Int64 // requests of admitted visitors
 	loginLogged atomic.Int64 // the last failure of Login that was logged, in seconds since epoch
+	proxyLogged sync.Once
 
 	byAddress *limiter[[16]byte]
+	lookups   *limiter[[16]byte] // by address, or by login
 	byUser    *limiter[uint64]
 	byTicket  *limiter[int64]
 
@@ -70,7 +73,7 @@ func New(c *Config) *Room {
 		config: *c, cookie: cookieName(c.Unit, c.Name), epoch: time.Now().Add(-idleAfter), ended: make(chan struct{}),
 		rounds: rounds{wake: make(chan struct{}, 1)}, meter: meter{best: map[string]bestTime{}},
 		byAddress: newLimiter[[16]byte](c.PerAddress, time.Hour), byUser: newLimiter[uint64](placesPerUser, time.Hour),
-		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod),
+		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod), lookups: newLimiter[[16]byte](max(c.PerAddress, minLookups), time.Hour),
 	}
 }
 

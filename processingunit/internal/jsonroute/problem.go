@@ -39,8 +39,9 @@ type problem struct {
 	Field      string `json:"field,omitempty"`
 	Constraint string `json:"constraint,omitempty"`
 
-	status int
-	cause  error // for the log
+	status   int
+	cause    error // for the log
+	recorded bool  // it is the outcome that a lookup has found
 }
 
 // outcomes are the errors of the grid that functions return on purpose. Their own texts quote keys and values, which

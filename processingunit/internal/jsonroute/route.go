@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // responseBytes is the first capacity of a response, which most do not outgrow.
@@ -40,8 +41,8 @@ type Route struct {
 	origins *originPolicy
 	// keyField is the stored name of a method's routing key.
 	keyField string
-	// run serves a request up to the function's response.
-	run func(w http.ResponseWriter, r *http.Request) (any, *problem)
+	// run serves a request up to the function's response. With lookup, it only asks for a recorded one.
+	run func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem)
 }
 
 // New returns a route. login may be nil. It fails if the pattern has no method, if a wildcard names no field of Request,
@@ -51,7 +52,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 	if err != nil {
 		return nil, err
 	}
-	rt.run = func(w http.ResponseWriter, r *http.Request) (any, *problem) {
+	rt.run = func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem) {
 		var request Request
 		if p := rt.decode(w, r, &request); p != nil {
 			return nil, p
@@ -67,9 +68,14 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 		if p != nil {
 			return nil, p
 		}
+		if lookup {
+			id = hosting.LookupID(id)
+		}
 		response, err := call(r.Context(), f, id, request)
 		if err != nil {
-			return nil, rt.problemOfCall(err, &request, id != "")
+			p := rt.problemOfCall(err, &request, id != "")
+			p.recorded = lookup && rt.isRecorded(err)
+			return nil, p
 		}
 		return response, nil
 	}
@@ -105,27 +111,24 @@ func call[Request, Response any](ctx context.Context, f Function[Request, Respon
 
 // ServeHTTP serves a request that [Route.Admit] has let through, in this process or another.
 func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	body, p := rt.respond(w, r)
+	response, p := rt.run(w, r, false)
+	rt.answer(w, response, p)
+}
+
+// answer writes the response, unless there is a problem.
+func (rt *Route) answer(w http.ResponseWriter, response any, p *problem) {
 	if p == nil {
-		write(w, http.StatusOK, body)
-		return
+		body, err := gocodec.AppendPlainJSON(make([]byte, 0, responseBytes), response)
+		if err == nil {
+			write(w, http.StatusOK, body)
+			return
+		}
+		p = failed(effectDone, fmt.Errorf("the response has no JSON: %w", err))
 	}
 	if p.cause != nil {
 		rt.config.Report(w, p.cause)
 	}
 	writeProblem(w, p)
-}
-
-func (rt *Route) respond(w http.ResponseWriter, r *http.Request) ([]byte, *problem) {
-	response, p := rt.run(w, r)
-	if p != nil {
-		return nil, p
-	}
-	body, err := gocodec.AppendPlainJSON(make([]byte, 0, responseBytes), response)
-	if err != nil {
-		return nil, failed(effectDone, fmt.Errorf("the response has no JSON: %w", err))
-	}
-	return body, nil
 }
 
 // WriteError is every route's httproute.ErrorWriter.

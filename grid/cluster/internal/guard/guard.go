@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Guard is the guard of one member. All methods may be called concurrently.
@@ -78,7 +79,12 @@ func (c caller) requestID(unit, id string) string {
 	if id == "" || id[0] != 0 && c.Pass().Rules.ShareRequestID(unit, id) {
 		return id
 	}
-	return fmt.Sprintf("\x00%s\x00%x", c.User(), sha256.Sum256([]byte(id)))
+	id, lookup := hosting.CutLookup(id)
+	id = fmt.Sprintf("\x00%s\x00%x", c.User(), sha256.Sum256([]byte(id)))
+	if lookup {
+		return hosting.LookupID(id)
+	}
+	return id
 }
 
 // control checks a command, has it proposed, and notes what came of it.

@@ -110,6 +110,11 @@ func (t *Table) route(pattern string) http.Handler {
 		if gate != nil && !gate(x.w, r) {
 			return
 		}
+		if gate != nil && x.w.Header().Get("Cache-Control") == Private {
+			private := &privateWriter{ResponseWriter: x.w}
+			x.w = private
+			defer private.restore() // for a handler that writes nothing
+		}
 		if len(c.ID) > dispatch.MaxIDBytes {
 			x.fail(w, http.StatusBadRequest, fmt.Sprintf("Idempotency-Key has more than %d bytes", dispatch.MaxIDBytes))
 			return
