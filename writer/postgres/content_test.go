@@ -219,3 +219,22 @@ func TestMappedTableReplacedUnderTwoWriters(t *testing.T) {
 		return slices.Equal(d.lines("SELECT id FROM towns ORDER BY id"), []string{"before-5", "before-6", "later-5"})
 	})
 }
+
+// A flush learns of a replaced table also if its first query meets a session that has been ended.
+func TestVerifyingAfterEndedSessions(t *testing.T) {
+	dsn := shared.Server(t).NewDatabase(t)
+	w, src := open(t, postgres.Config{DSN: postgres.DSN(dsn), Mappings: towns("towns"), MaxConns: 1}), sinktest.NewSource(5, space.History{5})
+	src.Define(1)
+	src.Put(1, "before", "bytes")
+	pump := feed(t, w)
+	if err := pump.Add(5, src); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, pump)
+	d := look(t, dsn)
+	d.exec("BEGIN; CREATE TABLE another (LIKE towns INCLUDING ALL); DROP TABLE towns; ALTER TABLE another RENAME TO towns; COMMIT")
+	d.exec("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()")
+	if w.VerifyWatermarks(t.Context(), pump.Watermarks()) == nil {
+		t.Error("the watermarks are confirmed for an empty table")
+	}
+}

@@ -62,7 +62,7 @@ func (w *Writer) watch(settled int64) {
 		if w.pooled.Load() {
 			_ = w.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return w.met(ctx, c.Conn()) }) // the next call has the same trouble
 		}
-		w.look(ctx)
+		_ = w.look(ctx) // the next round looks again
 		settled = w.lookAtLetters(ctx, settled)
 		cancel()
 	}
@@ -71,11 +71,11 @@ func (w *Writer) watch(settled int64) {
 // look has the tables checked anew if one was dropped or replaced since. Whoever did that
 // told nobody, and another member may have made the table again: then no call fails here.
 // It changes nothing itself: who pauses the sink to work on its tables is alone with them.
-func (w *Writer) look(ctx context.Context) {
+func (w *Writer) look(ctx context.Context) error {
 	c := w.checked()
 	if c == nil {
 		_ = w.pool.Ping(ctx) // a server that is away is the trouble of the next call
-		return
+		return nil
 	}
 	var names []string
 	var oids []uint32
@@ -89,6 +89,7 @@ func (w *Writer) look(ctx context.Context) {
 		w.forget()
 		w.setBack("a table is gone, or another one")
 	}
+	return err
 }
 
 // lookAtLetters returns how often letters have been settled, and tells if that differs from

@@ -18,7 +18,9 @@ var errTablesChanged = errors.New("postgres: the tables have to be checked again
 // until the answer comes or ctx ends. After an error the caller has to fence every partition
 // again: the database is unreachable, or it may have been restored from a backup.
 func (w *Writer) VerifyWatermarks(ctx context.Context, marks []datapump.Watermark) error {
-	w.look(ctx)
+	if w.look(ctx) != nil {
+		w.forget() // whoever has ended the session may have replaced the tables
+	}
 	c := w.checked()
 	if c == nil {
 		return errTablesChanged
