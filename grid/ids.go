@@ -30,7 +30,7 @@ func (g *Grid) localMember() MemberID {
 
 // NextID returns an id for a new entry. It blocks and fails as [Grid.NextIDs] does. If T's key has the tag option
 // auto, it also works in a space without a table, from level 23 on: the ids then come from a replicated counter, start at 1
-// and are never given twice.
+// and are never given twice. Each then costs a read, by which it skips the keys that writers have chosen.
 func (s *Space[T]) NextID(ctx context.Context) (int64, error) {
 	return s.core().drawID(ctx)
 }
@@ -39,7 +39,11 @@ func (s *spaceCore) drawID(ctx context.Context) (int64, error) {
 	if err := s.checkOpen(); err != nil {
 		return 0, err
 	}
-	return s.nextID(ctx, nil, typed.IDWish{Counter: s.codec.Counts(s.current())})
+	draw := func(wish typed.IDWish) (int64, error) { return s.nextID(ctx, nil, wish) }
+	return typed.DrawFree(typed.IDWish{Counter: s.codec.Counts(s.current())}, draw, func(id int64) error {
+		_, err := s.read(ctx, id, nil)
+		return err
+	})
 }
 
 func (s *spaceCore) nextID(ctx context.Context, near *space.PartitionID, wish typed.IDWish) (int64, error) {
@@ -57,7 +61,13 @@ func (v txSpaceCore) drawID() (int64, error) {
 	if err := v.s.checkOpen(); err != nil {
 		return 0, err
 	}
-	return v.nextID(typed.IDWish{Counter: v.s.codec.Counts(v.s.current())})
+	return typed.DrawFree(typed.IDWish{Counter: v.s.codec.Counts(v.s.current())}, v.nextID, func(id int64) error {
+		k, err := v.s.key(id)
+		if err == nil {
+			_, err = v.tx.read(v.s.def.Name, k, false)
+		}
+		return err
+	})
 }
 
 func (v txSpaceCore) nextID(wish typed.IDWish) (int64, error) {

@@ -128,7 +128,7 @@ func (s *spaceCore) readLocal(ctx context.Context, key, v any) error {
 	return err
 }
 
-// readInto fills v from the entry under a key, and returns that entry.
+// readInto fills v from the entry under a key, unless v is nil, and returns that entry.
 func (s *spaceCore) readInto(ctx context.Context, key any, run func(context.Context, *Batch) error, v any) (space.Entry, error) {
 	k, err := s.key(key)
 	if err != nil {
@@ -144,7 +144,9 @@ func (s *spaceCore) readInto(ctx context.Context, key any, run func(context.Cont
 	if err != nil {
 		return space.Entry{}, typed.NotFoundIn(&s.def, k, err)
 	}
-	e.Key = k
+	if e.Key = k; v == nil {
+		return e, nil
+	}
 	return e, s.codec.Decode(e, v)
 }
 

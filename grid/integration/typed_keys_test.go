@@ -144,6 +144,30 @@ func TestDrawnKeys(t *testing.T) {
 	})
 }
 
+// NextID skips chosen keys too, so a write with its id replaces nothing.
+func TestNextIDSkipsChosenKeys(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		g, ctx := c.Dial(), t.Context()
+		orders := mustGet(grid.OpenSpace[autoOrder](ctx, g, "orders"))
+		inside := func() (id int64) {
+			expect(t, "a transaction", g.Transact(ctx, func(tx *grid.Tx) (err error) {
+				id, err = orders.In(tx).NextID()
+				return err
+			}), nil)
+			return id
+		}
+		for _, next := range []func() int64{inside, func() int64 { return mustGet(orders.NextID(ctx)) }} {
+			last := next()
+			for id := range int64(100) {
+				mustGet(orders.Write(ctx, autoOrder{ID: last + id + 1, Note: "chosen"}))
+			}
+			for range 10 {
+				expect(t, "reading a new id", errOf(orders.Read(ctx, next())), grid.ErrNotFound)
+			}
+		}
+	})
+}
+
 // A method draws the key of an order for its line, and a watch gets that line.
 func TestKeysInUnits(t *testing.T) {
 	type line struct {

@@ -98,12 +98,33 @@ func (c *Codec) WriteDrawn(current *space.Definition, v any, from KeySource, wri
 		if !wish.Counter || !errors.Is(err, space.ErrExists) {
 			break
 		}
-		wish.Above = id + min(1<<draws-1, 1<<maxDraws-id)
+		wish.Above = probeAbove(id, draws)
 	}
 	if _, refused := errors.AsType[*space.Error](err); refused {
 		f.SetZero()
 	}
 	return err
+}
+
+// probeAbove returns where the search for a free id goes on, after some draws of which the last has given a taken one.
+func probeAbove(id int64, draws int) int64 { return id + min(1<<draws-1, 1<<maxDraws-id) }
+
+// DrawFree returns an id without writing. If it is from the grid's counter, it skips the keys that writers have chosen, as
+// WriteDrawn does. read must fail with ErrNotFound for a free id.
+func DrawFree(wish IDWish, draw func(IDWish) (int64, error), read func(id int64) error) (int64, error) {
+	for draws := range maxDraws {
+		id, err := draw(wish)
+		if err != nil || !wish.Counter {
+			return id, err
+		}
+		if err := read(id); errors.Is(err, space.ErrNotFound) {
+			return id, nil
+		} else if err != nil {
+			return 0, err
+		}
+		wish.Above = probeAbove(id, draws)
+	}
+	return 0, space.ErrExists
 }
 
 // draw sets a key field, and returns its id, or 0 for a UUID.
