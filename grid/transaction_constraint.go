@@ -159,7 +159,9 @@ func (tx checkedTx) Search(def *space.Definition, condition []byte, one bool) ([
 	}
 	partial := tx.partial
 	tx.partial = nil
-	found, err := tx.source.search(def, txQuery{def: def, space: def.ID, condition: condition, hidden: true}, one)
+	q := txQuery{def: def, space: def.ID, condition: condition, hidden: true}
+	tx.examineSearch(&q, "")
+	found, err := tx.source.search(def, q, one)
 	tx.partial = partial
 	entries := make([]constraint.Entry, len(found))
 	for i := range found {

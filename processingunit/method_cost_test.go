@@ -192,7 +192,7 @@ func TestASearchWithoutAnIndex(t *testing.T) {
 		search(findByEmail, 150)
 		got := missingIndexes(t, c)
 		if len(got) != 1 || got[0].Where != "unit club" || !strings.HasSuffix(got[0].Says, ": handler by-email searches space members (1,000 entries) by email.") ||
-			!strings.Contains(got[0].Do, `grid:"email,index"`) || !strings.HasPrefix(got[0].Command, "spacegrid space alter members --index email") {
+			!strings.Contains(got[0].Do, `",index" to that of email`) || !strings.HasPrefix(got[0].Command, "spacegrid space alter members --index email") {
 			t.Errorf("after many scans: %+v", got)
 		}
 

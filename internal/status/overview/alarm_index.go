@@ -86,9 +86,10 @@ func (s *Scan) fix() (advice, args string) {
 				options += ",ordered"
 			}
 		}
-		tags[i] = fmt.Sprintf(`grid:"%s,%s"`, field, options)
+		tags[i] = fmt.Sprintf(`",%s" to that of %s`, options, field)
 	}
-	return fmt.Sprintf("Declare the index in the struct of space %s, with %s. Or add it now:", s.Space, list(tags)),
+	advice = fmt.Sprintf("For the first search, use Read if those fields are the key. Otherwise extend the grid tags in the struct of space %s: append %s.", s.Space, list(tags))
+	return advice + " Or add the index now:",
 		fmt.Sprintf("space alter %s --%s %s", shellWord(s.Space), option, shellWord(strings.Join(index.Fields, ",")))
 }
 

@@ -30,11 +30,11 @@ func TestAdviceForAMissingIndex(t *testing.T) {
 	}{
 		"a small space": {minScannedEntries - 1, 1 << 30, email, "", ""},
 		"few searches":  {1 << 30, minScans - 1, email, "", ""},
-		"a value":       {minScannedEntries, minScans, email, `with grid:"email,index".`, "space alter customers --index email "},
-		"a range":       {minScannedEntries, minScans, cost.Search{Space: "seats", Ordered: []string{"price"}}, `with grid:"price,ordered".`, "space alter seats --ordered price "},
+		"a value":       {minScannedEntries, minScans, email, `append ",index" to that of email.`, "space alter customers --index email "},
+		"a range":       {minScannedEntries, minScans, cost.Search{Space: "seats", Ordered: []string{"price"}}, `append ",ordered" to that of price.`, "space alter seats --ordered price "},
 		"both": {
 			minScannedEntries, minScans, cost.Search{Space: "seats", Equal: []string{"show"}, Ordered: []string{"price"}, Other: []string{"note"}},
-			`with grid:"show,index=show_price:1" and grid:"price,index=show_price:2,ordered".`, "space alter seats --ordered 'show,price' ",
+			`append ",index=show_price:1" to that of show and ",index=show_price:2,ordered" to that of price.`, "space alter seats --ordered 'show,price' ",
 		},
 	} {
 		got := look(new(alarms), 0, withScans(c.entries, c.searches, c.search))
