@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -190,6 +191,21 @@ func TestValuesReachTheObjects(t *testing.T) {
 	}
 	if replicas := o.at("Deployment/spacegrid-workers", "spec replicas"); replicas != nil {
 		t.Errorf("an upgrade would reset KEDA's workers to %v", replicas)
+	}
+}
+
+// Workers serve the routes behind a Service of their own, which can keep the addresses of visitors.
+func TestWorkersServeTheRoutes(t *testing.T) {
+	const workers = "Service/spacegrid-workers"
+	o := render(t, "--set", "program={shop},appPort=8080,workers.units={shop},workers.service.type=LoadBalancer,"+
+		"workers.service.externalTrafficPolicy=Local,service.externalTrafficPolicy=Local")
+	got := fmt.Sprintln(o.at(workers, "spec selector app.kubernetes.io/component"), o.at(workers, "spec ports 0 port"),
+		o.at(workers, "spec externalTrafficPolicy"), o.at("Service/spacegrid", "spec externalTrafficPolicy"))
+	if want := "worker 8080 Local <nil>\n"; got != want {
+		t.Errorf("the Services have %q, want %q", got, want)
+	}
+	if args := fmt.Sprint(o.at("Deployment/spacegrid-workers", "spec template spec containers 0 args")); !strings.Contains(args, "--app=:8080") {
+		t.Errorf("the workers have the arguments %s", args)
 	}
 }
 

@@ -8,7 +8,7 @@ image:
 
 # The command of a program with units, such as [shop]. Empty: members run `spacegrid serve`.
 program: []
-# The port of the units' own HTTP routes, on the members and the Service. 0: none.
+# The port of the units' own HTTP routes, on the members, the workers and their Services. 0: none.
 appPort: 0
 
 # The number of members. Change it with `helm upgrade`, not with `kubectl scale`.
@@ -62,6 +62,7 @@ zoneFromNode: true
 # The Service for clients.
 service:
   type: ClusterIP
+  externalTrafficPolicy: "" # Local keeps the addresses of clients behind a LoadBalancer or a NodePort. Empty: the cluster's default
   annotations: {}
 networkPolicy:
   enabled: true
@@ -88,8 +89,14 @@ workers:
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {cpu: "1", memory: 512Mi} # a unit's target.cpu is a share of this limit
+  # The Service RELEASE-workers, for visitors. It exists with appPort, and has the settings of `service`.
+  service:
+    type: ClusterIP
+    externalTrafficPolicy: ""
+    annotations: {}
   keda:
     prometheus: "" # the URL of the Prometheus that scrapes the members. Empty: no KEDA
+    minReplicas: 0 # at least 1 if visitors use the workers' Service
     maxReplicas: 100 # only a ceiling: the unit's declaration has the limits
   podPatch: {}
 

@@ -100,3 +100,12 @@ spec:
 {{- end }}
 {{- toYaml $pod }}
 {{- end }}
+
+{{- /* The type of a Service, from its values. Only a type with an outside address has a traffic policy. */}}
+{{- define "spacegrid.serviceType" -}}
+{{- $type := .type | default "ClusterIP" -}}
+type: {{ $type }}
+{{- if and .externalTrafficPolicy (ne $type "ClusterIP") }}
+externalTrafficPolicy: {{ .externalTrafficPolicy }}
+{{- end }}
+{{- end }}

@@ -7,7 +7,7 @@ metadata:
   annotations: {{ toJson . }}
   {{- end }}
 spec:
-  type: {{ .Values.service.type }}
+  {{- include "spacegrid.serviceType" .Values.service | nindent 2 }}
   selector:
     {{- include "spacegrid.selector" (list . "member") | nindent 4 }}
   ports:

@@ -13,6 +13,9 @@ spec:
         - --name=$(POD_NAME)
         - --addr={{ .Release.Name }}:7381
         - --http=:7380
+        {{- with .Values.appPort }}
+        - --app=:{{ int . }}
+        {{- end }}
         - --ca=/etc/spacegrid/login/ca.crt
         - --token-file=/etc/spacegrid/login/token
         {{- $config := include "spacegrid.config" . | fromYaml }}
@@ -29,6 +32,9 @@ spec:
       {{- end }}
       ports:
         - {name: metrics, containerPort: 7380}
+        {{- with .Values.appPort }}
+        - {name: app, containerPort: {{ int . }}}
+        {{- end }}
       readinessProbe:
         httpGet: {path: /readyz, port: metrics}
         periodSeconds: 1
@@ -67,6 +73,24 @@ spec:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 25%} # an old worker stops only when a new one is ready
   template:
     {{- include "spacegrid.pod" (list . "spacegrid.workerPod" .Values.workers.podPatch) | nindent 4 }}
+{{- with .Values.appPort }}
+{{- $service := $.Values.workers.service | default dict }}
+---
+# Visitors reach the units' routes through this Service, so that a crowd does not enter at the members.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "spacegrid.metadata" (list $ "-workers") | nindent 2 }}
+  {{- with $service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- include "spacegrid.serviceType" $service | nindent 2 }}
+  selector:
+    {{- include "spacegrid.selector" (list $ "worker") | nindent 4 }}
+  ports:
+    - {name: app, port: {{ int . }}}
+{{- end }}
 {{- if $keda.prometheus }}
 ---
 apiVersion: keda.sh/v1alpha1
@@ -76,7 +100,7 @@ metadata:
 spec:
   scaleTargetRef:
     name: {{ .Release.Name }}-workers
-  minReplicaCount: 0 # the members answer while there is no worker
+  minReplicaCount: {{ int ($keda.minReplicas | default 0) }} # the members answer while there is no worker, but not the workers' Service
   maxReplicaCount: {{ int $keda.maxReplicas }}
   pollingInterval: 2 # seconds, for the step from no worker to one
   cooldownPeriod: 60 # seconds, for the step from one worker to none
