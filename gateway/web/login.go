@@ -56,7 +56,11 @@ func (s *Server) authorize(rt *route, r *http.Request) (*http.Request, error) {
 		}
 		r = r.WithContext(access.With(r.Context(), who))
 	}
-	return r, access.From(r.Context()).Check(access.Need{Right: right, Name: r.PathValue("space") + r.PathValue("unit") + r.PathValue("channel") + systemSpaceOf(rt), Some: right.IsLevel(), For: name})
+	need := access.Need{Right: right, Some: right.IsLevel(), For: name}
+	if right != access.Operate && right != access.Monitor { // those are granted for the whole grid
+		need.Name = r.PathValue("space") + r.PathValue("unit") + r.PathValue("channel") + systemSpaceOf(rt)
+	}
+	return r, access.From(r.Context()).Check(need)
 }
 
 // audit records an operator's change in the audit log, because not all such changes pass through

@@ -2,6 +2,7 @@ package web
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -21,7 +22,9 @@ func TestRooms(t *testing.T) {
 		accesstest.Must(t, u.Deploy(t.Context(), g))
 
 		const sale = "/v1/rooms/shop/sale"
-		d.expect(monitor, "PATCH", sale, `{"paused":true}`, http.StatusForbidden)
+		if refusal := d.expect(monitor, "PATCH", sale, `{"paused":true}`, http.StatusForbidden, "operate"); strings.Contains(refusal, "operate:") {
+			t.Errorf("the refusal asks for a rule that cannot be granted: %s", refusal)
+		}
 		d.expect(operator, "PATCH", sale, `{"per_minute":0,"opens":"2100-01-01T00:00:00Z"}`, http.StatusOK, `"per_minute":0`, `"state":"before-start"`, `"overridden":true`)
 		d.expect(operator, "PATCH", sale, `{"defaults":true,"closed":true,"message":"Sold out."}`, http.StatusOK, `"per_minute":60`, `"overridden":false`)
 		for _, bad := range []string{`{"stay_seconds":0}`, `{"stay_seconds":1e300}`, `{"active":-1}`, `{"message":"x"}`, `{"pause":true}`} {

@@ -177,7 +177,8 @@ func (s *server) checkWriteBack() error {
 func (db *database) checkReplication(ctx context.Context, s *server) error {
 	var p problems
 	if s.walLevel != "logical" {
-		p.addf("wal_level is %s, and following needs logical; restart the server after: ALTER SYSTEM SET wal_level = logical", s.walLevel)
+		p.addf("wal_level is %s, and following needs logical; restart the server after: ALTER SYSTEM SET wal_level = logical "+
+			"(a managed database has a setting instead, such as rds.logical_replication = 1 on RDS)", s.walLevel)
 	}
 	if s.freeSlots < 1 {
 		p.addf("the server has no free replication slot; drop one, or raise max_replication_slots and restart it")
@@ -192,7 +193,7 @@ func (db *database) checkReplication(ctx context.Context, s *server) error {
 		p.addf("the connection leads through a pooler that does not pass replication on; connect to the server itself")
 	}
 	if !s.canReplicate {
-		p.addf("role %s may not replicate; run: ALTER ROLE %[1]s REPLICATION", s.role)
+		p.addf("role %s may not replicate; run: ALTER ROLE %[1]s REPLICATION (on RDS: GRANT rds_replication TO %[1]s)", s.role)
 	}
 	if !s.pooled && s.canReplicate {
 		p.add(err)

@@ -14,4 +14,6 @@ const CodeUnrecorded = "grid.unrecorded"
 func LookupID(id string) string { return id + lookupSuffix }
 
 // CutLookup undoes LookupID, and reports whether the id was that of a lookup.
-func CutLookup(id string) (original string, isLookup bool) { return strings.CutSuffix(id, lookupSuffix) }
+func CutLookup(id string) (original string, isLookup bool) {
+	return strings.CutSuffix(id, lookupSuffix)
+}

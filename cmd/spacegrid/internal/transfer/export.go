@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -56,6 +58,9 @@ and spacegrid import load it.`,
 				if handled, err := a.exportAsDump(c, args[0], format == formatDump); handled {
 					return err
 				}
+			case format == "" && len(args) == 2 && isTableName(args[1]):
+				return cli.Usagef("an export has JSON lines, which spacegrid import would not read from %s: name the file .jsonl, or give --format jsonl; "+
+					"nothing was written", args[1])
 			case format == "" && len(args) == 2 && isDumpName(args[1]):
 				a.Notef("warning: the file gets JSON lines, despite its name; for a dump of Redis, leave out the space")
 			}
@@ -70,6 +75,11 @@ and spacegrid import load it.`,
 	c.Flags().BoolVar(&consistent, "consistent", true, "read all partitions at one moment")
 	c.Flags().StringVar(&format, "format", "", "jsonl, or rdb for a dump of Redis; by default rdb if the only argument ends in .rdb")
 	return c
+}
+
+// isTableName reports whether the name of a file promises rows and columns.
+func isTableName(path string) bool {
+	return slices.Contains([]string{".csv", ".tsv", ".xlsx"}, filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz")))
 }
 
 func (a *app) exportFile(ctx context.Context, name, path string, values, consistent bool) error {
