@@ -34,7 +34,8 @@ func (s *groupSource) searchGroup(q *txQuery) (rpc.GroupMatches, txQuery, bool) 
 	m, ok := s.view.SearchGroup(rpc.GroupSearch{
 		Space: q.space, Template: q.template, Predicate: q.condition, Partitions: partitions, Hidden: q.hidden,
 	})
-	return m, q.counted(s.run.call.Partition, partitions, &m), ok
+	check := q.counted(s.run.call.Partition, partitions, &m)
+	return m, check, ok
 }
 
 // homeFirst rotates matches, which are ordered by partition, so that those from the call's own partition on come first.

@@ -233,7 +233,7 @@ func TestABatchRanksItsOwnWrites(t *testing.T) {
 						if err != nil {
 							return nil, err
 						}
-						n := int(total.N)
+						n := total.N
 						return []int{n, best[0].Rank}, bookings.In(tx).Write(stay{fmt.Sprint(n), "ann", n / step})
 					})
 					return u

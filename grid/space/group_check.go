@@ -38,10 +38,10 @@ func (p *Partition) prepareCountCheck(sp *entries, o *Op) Code {
 		return CodeInvalid
 	}
 	p.checks.count++
-	switch {
-	case p.givenChecks.count == 0:
+	switch p.givenChecks.count {
+	case 0:
 		p.checks.last = p.countInGroup(sp, o)
-	case p.givenChecks.count == p.checks.count:
+	case p.checks.count:
 		p.checks.last = p.givenChecks.last
 	}
 	return p.checks.last

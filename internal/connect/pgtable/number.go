@@ -1,6 +1,7 @@
 package pgtable
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -74,7 +75,7 @@ func appendIntegerText(dst, value []byte) ([]byte, error) {
 	// The parts of a key come as text, and nearly all are small.
 	if text, ok := stringOrBytes(value); ok {
 		n, err := strconv.ParseInt(string(text), 10, 64)
-		if out := strconv.AppendInt(dst, n, 10); err == nil && string(out[len(dst):]) == string(text) {
+		if out := strconv.AppendInt(dst, n, 10); err == nil && bytes.Equal(out[len(dst):], text) {
 			return out, nil
 		}
 	}

@@ -58,7 +58,7 @@ func TestRecentIsWhatTheDiskHas(t *testing.T) {
 						if err = errors.Join(err, storedErr); err != nil {
 							return err
 						}
-						if ok != there || !bytes.Equal(sp.append(nil), stored.append(nil)) {
+						if ok != there || !bytes.Equal(sp.encode(), stored.encode()) {
 							t.Fatalf("round %d: space %d of partition %d: %+v, the disk has %+v", round, id, p, sp, stored)
 						}
 					}

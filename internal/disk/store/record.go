@@ -127,10 +127,6 @@ type Space struct {
 	Entries uint64
 }
 
-func (s *Space) append(dst []byte) []byte {
-	return space.AppendDefinition(appendSpaceHead(dst, s.Entries), &s.Definition)
-}
-
 // appendSpaceHead appends what the record of a space has before its definition.
 func appendSpaceHead(dst []byte, entries uint64) []byte {
 	return binary.AppendUvarint(append(dst, recordFormat), entries)

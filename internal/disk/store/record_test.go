@@ -33,7 +33,7 @@ func TestGolden(t *testing.T) {
 		{"mark key", "770102", markKey},
 		{"mark", "0101020300000000000000000000000000e803000000000000050000000000000063000000000000000409000000000000000000000000000000060000000000000005" + "6ea70f55", seal(goldenMark.append(nil), markKey)},
 		{"space key", "7301020400000011", spaceKey},
-		{"space", "01ac02110573656174730102" + "6964d00f010103726f77020468616c6c03726f77" + "00000000000000" + "3e4b6aa0", seal(goldenSpace.append(nil), spaceKey)},
+		{"space", "01ac02110573656174730102" + "6964d00f010103726f77020468616c6c03726f77" + "00000000000000" + "3e4b6aa0", seal(goldenSpace.encode(), spaceKey)},
 		{"record key", "6d73696e6b73", metaKey("sinks")},
 	} {
 		if got := hex.EncodeToString(x.got); got != x.want {
@@ -56,7 +56,7 @@ func TestRecords(t *testing.T) {
 	if m, ok := decodeMark(settled.append(nil)); !ok || m != settled {
 		t.Errorf("a mark with a digest reads back as %+v, %v", m, ok)
 	}
-	if s, ok := decodeSpace(goldenSpace.append(nil)); !ok || !bytes.Equal(s.append(nil), goldenSpace.append(nil)) {
+	if s, ok := decodeSpace(goldenSpace.encode()); !ok || !bytes.Equal(s.encode(), goldenSpace.encode()) {
 		t.Errorf("a space reads back as %+v, %v", s, ok)
 	}
 	key := appendMarkKey(nil, 3)
@@ -89,7 +89,7 @@ func equalRows(a, b *Row) bool {
 func FuzzRecords(f *testing.F) {
 	f.Add(goldenRow.append(nil))
 	f.Add(goldenMark.append(nil))
-	f.Add(goldenSpace.append(nil))
+	f.Add(goldenSpace.encode())
 	f.Add(appendRowKey(nil, 1, 2, 3, []byte("key")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, ok := decodeRow(b); ok {
@@ -101,7 +101,7 @@ func FuzzRecords(f *testing.F) {
 			t.Errorf("mark %+v is written again as other bytes", m)
 		}
 		if s, ok := decodeSpace(b); ok {
-			if again, ok := decodeSpace(s.append(nil)); !ok || !bytes.Equal(again.append(nil), s.append(nil)) {
+			if again, ok := decodeSpace(s.encode()); !ok || !bytes.Equal(again.encode(), s.encode()) {
 				t.Errorf("space %+v is read again as %+v, %v", s, again, ok)
 			}
 		}
@@ -110,4 +110,8 @@ func FuzzRecords(f *testing.F) {
 		}
 		unseal(b, nil)
 	})
+}
+
+func (s *Space) encode() []byte {
+	return space.AppendDefinition(appendSpaceHead(nil, s.Entries), &s.Definition)
 }

@@ -81,7 +81,9 @@ func (b *boxOffice) hold(member *grid.Grid, times int) {
 
 func (b *boxOffice) logEntries(g *grid.Grid) uint64 {
 	var status struct {
-		Groups []struct{ Last uint64 }
+		Groups []struct {
+			Last uint64 `json:"last"`
+		} `json:"groups"`
 	}
 	text, err := g.Node().Inspect(b.t.Context(), "status")
 	b.must(err)
