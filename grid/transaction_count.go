@@ -1,7 +1,6 @@
 package grid
 
 import (
-	"math"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
@@ -29,10 +28,10 @@ func (q *txQuery) counted(in space.PartitionID, partitions int, m *rpc.GroupMatc
 }
 
 // searchGroup searches all partitions through an index of the group. It returns false if they must be searched one by one.
-func (s *groupSource) searchGroup(q *txQuery) (rpc.GroupMatches, txQuery, bool) {
+func (s *groupSource) searchGroup(q *txQuery, sorted bool) (rpc.GroupMatches, txQuery, bool) {
 	partitions := s.view.Partitions()
 	m, ok := s.view.SearchGroup(rpc.GroupSearch{
-		Space: q.space, Template: q.template, Predicate: q.condition, Partitions: partitions, Hidden: q.hidden,
+		Space: q.space, Template: q.template, Predicate: q.condition, Partitions: partitions, Hidden: q.hidden, Sorted: sorted,
 	})
 	check := q.counted(s.run.call.Partition, partitions, &m)
 	return m, check, ok
@@ -52,32 +51,22 @@ func (s *groupSource) homeFirst(def *space.Definition, matches []space.Entry) []
 }
 
 // sortedByGroup answers an ordered query from all its matches, which searchGroup has found. Only those up to the end of
-// the result join the read set and are counted. It returns false if the partitions must be searched one by one.
-func (tx *Tx) sortedByGroup(q *sortedTxQuery, stored []space.Entry, check *txQuery) (found []Entry, ok bool, err error) {
+// the result join the read set and are counted.
+func (tx *Tx) sortedByGroup(q *sortedTxQuery, stored []space.Entry, check *txQuery) ([]Entry, error) {
 	page, last, err := tx.rankWithOwnWrites(q, stored, nil)
 	if err == nil {
 		err = checkPageBytes(page, q.order.Sort.Limit)
 	}
 	if err != nil {
-		return nil, true, err
+		return nil, err
 	}
 	check.bound, check.count.matches = q.boundAt(last), 0
 	within := private.Space.WithinBound(check.bound)
-
-	// Ties go by the order of first writes, and a batch's new entry has no place in that yet. The count must not depend on it.
-	for _, e := range stored {
-		if e.Order == math.MaxUint64 && !within(&e) {
-			if e.Order = 0; within(&e) {
-				return nil, false, nil
-			}
-		}
-	}
-
 	for i := range stored {
 		// That includes a match which the transaction has overwritten without reading it, and is not in the result.
 		if e := &stored[i]; within(e) {
 			if _, err := tx.note(q.def, txnKey{q.space, string(e.Key)}, e); err != nil {
-				return nil, true, err
+				return nil, err
 			}
 			check.count.matches++
 		}
@@ -85,8 +74,7 @@ func (tx *Tx) sortedByGroup(q *sortedTxQuery, stored []space.Entry, check *txQue
 	tx.queries = append(tx.queries, *check)
 	tx.cost.partitions++
 	tx.bytes += len(check.template) + len(check.condition) + len(check.bound)
-	found, err = tx.notePage(q, page)
-	return found, true, err
+	return tx.notePage(q, page)
 }
 
 // mayCount reports whether a search of these partitions may be validated by a count check. The steps of a pipeline see

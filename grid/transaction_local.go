@@ -184,7 +184,7 @@ func (s *groupSource) search(def *space.Definition, q txQuery, one bool) ([]Entr
 		return nil, s.tx.failed(err)
 	}
 	if partitions == nil {
-		if m, check, ok := s.searchGroup(&q); ok {
+		if m, check, ok := s.searchGroup(&q, false); ok {
 			if one {
 				m.Entries = s.homeFirst(def, m.Entries)
 			}

@@ -223,10 +223,8 @@ func (s *groupSource) searchSorted(q *sortedTxQuery) ([]Entry, error) {
 		return nil, err
 	}
 	if partitions == nil {
-		if m, check, ok := s.searchGroup(&q.txQuery); ok {
-			if found, ok, err := s.tx.sortedByGroup(q, m.Entries, &check); ok {
-				return found, err
-			}
+		if m, check, ok := s.searchGroup(&q.txQuery, true); ok {
+			return s.tx.sortedByGroup(q, m.Entries, &check)
 		}
 		partitions = s.allPartitions(false)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -214,16 +215,17 @@ func TestABatchSearchesItsOwnWrites(t *testing.T) {
 	})
 }
 
-// An ordered query in a batch ranks the uncommitted writes of the calls before it among the stored entries.
+// An ordered query in a batch ranks the uncommitted writes of the calls before it among the stored entries. Ties keep their
+// order when those commit, so an entry that has lost its first place never gets it back.
 func TestABatchRanksItsOwnWrites(t *testing.T) {
 	const calls = 60
-	for name, step := range map[string]int{"distinct ranks": 1, "ties": 3} {
+	for name, step := range map[string]int{"distinct ranks": 1, "ties": 3, "all tie": 2 * calls} {
 		t.Run(name, func(t *testing.T) {
 			gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 				c.Deploy(func() *processingunit.Unit {
 					u := processingunit.New("hall")
 					bookings, totals := processingunit.Space[stay](u, "bookings"), processingunit.Space[counter](u, "totals")
-					// Each call returns its number and the highest rank so far, and adds an entry.
+					// Each call returns its number and the rank and the number of the best entry so far, and adds an entry.
 					takeBest.Handle(u, func(_ context.Context, tx *grid.Tx, _ ticketRequest) ([]int, error) {
 						total, err := totals.In(tx).Change("hot", grid.Add("n", 1))
 						if err != nil {
@@ -234,7 +236,7 @@ func TestABatchRanksItsOwnWrites(t *testing.T) {
 							return nil, err
 						}
 						n := total.N
-						return []int{n, best[0].Rank}, bookings.In(tx).Write(stay{fmt.Sprint(n), "ann", n / step})
+						return []int{n, best[0].Rank, must(strconv.Atoi(best[0].ID))}, bookings.In(tx).Write(stay{fmt.Sprint(n), "ann", n / step})
 					})
 					return u
 				})
@@ -242,14 +244,20 @@ func TestABatchRanksItsOwnWrites(t *testing.T) {
 				must(counters(t, g, "totals").Write(ctx, counter{Name: "hot"}))
 				must(must(grid.OpenSpace[stay](ctx, g, "bookings")).Write(ctx, stay{"0", "ann", 0}))
 				var wg sync.WaitGroup
+				var firsts [calls]int
 				for range calls {
 					wg.Go(func() {
-						if got, err := takeBest.Call(ctx, g, ticketRequest{Show: "hot"}); err != nil || got[1] != (got[0]-1)/step {
-							t.Errorf("the number and the highest rank are %v: %v", got, err)
+						got, err := takeBest.Call(ctx, g, ticketRequest{Show: "hot"})
+						if err != nil || got[1] != (got[0]-1)/step {
+							t.Errorf("the number and the best entry are %v: %v", got, err)
+							return
 						}
+						firsts[got[0]-1] = got[2]
 					})
 				}
-				wg.Wait()
+				if wg.Wait(); !slices.IsSorted(firsts[:]) {
+					t.Errorf("the best entries were %v", firsts)
+				}
 			})
 		})
 	}

@@ -12,8 +12,8 @@ type GroupSearch struct {
 	Space               space.ID
 	Template, Predicate []byte // as in Match
 	Partitions          int    // of the grid
-	// Hidden says that no claimed or delayed entry may match either.
-	Hidden bool
+	// Hidden says that no claimed or delayed entry may match either, and Sorted that the caller ranks the matches.
+	Hidden, Sorted bool
 }
 
 // GroupMatches is the answer to a GroupSearch.

@@ -45,23 +45,33 @@ func (v *View) SearchGroup(q rpc.GroupSearch) (rpc.GroupMatches, bool) {
 	if m.Entries = v.overlay.appendMatches(m.Entries, q.Space, &filter); len(m.Entries) == stored {
 		return m, true
 	}
-	v.sawOverlay, v.sawOverlayValue = true, true
-
-	for i := stored; i < len(m.Entries); i++ {
-		m.Entries[i].Order = v.orderOf(q.Space, m.Entries[i].Key)
+	if q.Sorted { // an uncommitted write has no order number yet, which decides ties
+		return m, false
 	}
-	slices.SortStableFunc(m.Entries, func(a, b space.Entry) int {
-		return cmp.Or(cmp.Compare(state.PartitionOf(q.Space, a.Key), state.PartitionOf(q.Space, b.Key)), cmp.Compare(a.Order, b.Order))
-	})
+	v.sawOverlay, v.sawOverlayValue = true, true
+	v.sortByPartition(q.Space, m.Entries)
 	return m, true
 }
 
-// orderOf returns the order number of an uncommitted write: that of the entry which it replaces, or else the highest.
-func (v *View) orderOf(id space.ID, key []byte) uint64 {
-	if p := v.l.Partition(v.sc.cfg.State().PartitionOf(id, key)); p != nil {
-		if stored, code := p.Get(id, key); code == space.OK {
-			return stored.Order
+// sortByPartition moves uncommitted matches to their places among the stored ones.
+func (v *View) sortByPartition(id space.ID, entries []space.Entry) {
+	state := v.sc.cfg.State()
+	order := func(in space.PartitionID, e *space.Entry) uint64 {
+		if e.Version != 0 {
+			return e.Order
 		}
+		if p := v.l.Partition(in); p != nil {
+			if stored, code := p.Get(id, e.Key); code == space.OK {
+				return stored.Order
+			}
+		}
+		return math.MaxUint64
 	}
-	return math.MaxUint64
+	slices.SortStableFunc(entries, func(a, b space.Entry) int {
+		in := state.PartitionOf(id, a.Key)
+		if other := state.PartitionOf(id, b.Key); other != in {
+			return cmp.Compare(in, other)
+		}
+		return cmp.Compare(order(in, &a), order(in, &b))
+	})
 }
