@@ -61,7 +61,7 @@ func postPurchase(t *testing.T, u *processingunit.Unit, key, ticket, body string
 	return strings.TrimSpace(fmt.Sprint(w.Code, " ", w.Body)), w.Header().Get(room.Header)
 }
 
-// repeatInEveryState checks that a purchase and a refusal are repeated, with and without their tickets, and that no other request runs.
+// repeatInEveryState checks that a purchase and a refusal are repeated, with their tickets, with none and with a new place, and that no other request runs.
 func repeatInEveryState(t *testing.T, g *grid.Grid, runs *atomic.Int64, instances []*processingunit.Unit) {
 	const sale, giveBack = `{"show":"gala"}`, `{"show":"gala","return":true}`
 	bought, ticket := postPurchase(t, instances[0], "ann", "", sale)
@@ -70,14 +70,18 @@ func repeatInEveryState(t *testing.T, g *grid.Grid, runs *atomic.Int64, instance
 		t.Fatalf("the first answers are %s and %s", bought, refused)
 	}
 	runs.Store(0)
+	var place string
 	for i, change := range []room.Change{
 		{Paused: new(true)},
 		{Paused: new(false), Opens: new(g.Wall().Add(time.Hour))},
 		{Closed: new(true)},
 	} {
 		setRoom(t, g, change)
+		if i == 0 { // as after a reload without the cookie
+			place = newVisitor(1).ask(instances[0], "GET /body").Ticket
+		}
 		for _, u := range instances {
-			for _, ticket := range []string{"", ticket} {
+			for _, ticket := range []string{"", ticket, place} {
 				if got, _ := postPurchase(t, u, "ann", ticket, sale); got != bought {
 					t.Errorf("state %d: the repeat gets %s", i, got)
 				}

@@ -25,6 +25,8 @@ const (
 	placesPerUser = 5
 	// minLookups is the least number of lookups for an unknown request id that an address or a login gets in an hour.
 	minLookups = 100
+	// lookupsPerPlace is that number for a visitor who holds a place, and repeats the request until it is admitted.
+	lookupsPerPlace = 3
 	// While others wait, one ticket is good for requestsPerTicket in each ticketPeriod, so that it cannot admit a crowd.
 	requestsPerTicket = 500
 	ticketPeriod      = 10 * time.Second
@@ -58,9 +60,10 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 	}
 	s := r.current(req.Context())
 	t, held := v.presented(s)
+	drew := !held
 	if !held {
-		// A buyer may have lost the ticket with the response. Those who hold a place have been looked up when they drew it.
-		if v.mustQueue(s) && v.replayed(s, replay) {
+		// A buyer may have lost the ticket with the response.
+		if v.mustQueue(s) && replay != nil && v.hasKey() && replayWithin(r.lookups, v.client(), v, replay) {
 			return false
 		}
 		if s, held = v.draw(s, &t); !held {
@@ -69,6 +72,10 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 	}
 	standing, position := s.judge(&t)
 	if standing != isAdmitted {
+		// That buyer may also have reloaded a page since, and got a new place.
+		if !drew && replay != nil && v.hasKey() && replayWithin(r.placeLookups, position, v, replay) {
+			return false
+		}
 		v.answerPlace(s, &t, position)
 		return false
 	}
@@ -174,29 +181,30 @@ func (v *visit) hasKey() bool {
 	return v.r.Header.Get("Idempotency-Key") != "" && v.r.Method != http.MethodGet && v.r.Method != http.MethodHead
 }
 
-// replayed answers a repeat with its first answer. Each lookup is a request to a member, so a client gets only so many that
-// find nothing.
-func (v *visit) replayed(s *snapshot, replay Replay) bool {
-	if replay == nil || !v.hasKey() {
-		return false
+// client identifies the visitor's login, or else the address.
+func (v *visit) client() (id [16]byte) {
+	if v.user == 0 {
+		return v.address()
 	}
-	address := v.address()
-	if v.user != 0 {
-		address = [16]byte{}
-		binary.BigEndian.PutUint64(address[:], v.user)
-	}
-	if v.room.lookups.take(address) > 0 {
+	binary.BigEndian.PutUint64(id[:], v.user)
+	return id
+}
+
+// replayWithin answers a repeat with its first answer. Each lookup is a request to a member, so those that find nothing
+// count against a limit.
+func replayWithin[Client comparable](limit *limiter[Client], client Client, v *visit, replay Replay) bool {
+	if limit.take(client) > 0 {
 		return false
 	}
 
 	// The first attempt had a ticket, and any ticket counts as the same. This one admits nobody.
 	presented := v.r.Header[Header]
 	defer func() { v.r.Header[Header] = presented }()
-	v.r.Header.Set(Header, v.store.secret.sign(&ticket{room: ^s.progress.ID}))
+	v.r.Header.Set(Header, v.store.secret.sign(&ticket{}))
 	if !replay(v.w, v.r) {
 		return false
 	}
-	v.room.lookups.refund(address)
+	limit.refund(client)
 	return true
 }
 

@@ -56,10 +56,11 @@ type Room struct {
 	loginLogged atomic.Int64 // the last failure of Login that was logged, in seconds since epoch
 	proxyLogged sync.Once
 
-	byAddress *limiter[[16]byte]
-	lookups   *limiter[[16]byte] // by address, or by login
-	byUser    *limiter[uint64]
-	byTicket  *limiter[int64]
+	byAddress    *limiter[[16]byte]
+	lookups      *limiter[[16]byte] // by address, or by login
+	byUser       *limiter[uint64]
+	byTicket     *limiter[int64]
+	placeLookups *limiter[int64] // by position
 
 	// The first request starts the loop, so that a deployment which fails leaves no goroutine.
 	starting sync.Once
@@ -74,6 +75,7 @@ func New(c *Config) *Room {
 		rounds: rounds{wake: make(chan struct{}, 1)}, meter: meter{best: map[string]bestTime{}},
 		byAddress: newLimiter[[16]byte](c.PerAddress, time.Hour), byUser: newLimiter[uint64](placesPerUser, time.Hour),
 		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod), lookups: newLimiter[[16]byte](max(c.PerAddress, minLookups), time.Hour),
+		placeLookups: newLimiter[int64](lookupsPerPlace, time.Hour),
 	}
 }
 

@@ -64,6 +64,9 @@ func indexMissing(v *View, raise func(Alarm)) {
 				s.Function, s.Space, humanize.Comma(v.entriesOf(s.Space)), list(s.Index().Fields)))
 		}
 		advice, args := scans[0].fix()
+		if len(scans) > 1 {
+			advice = "Begin with the first. " + advice
+		}
 		raise(Alarm{
 			Where: "unit " + unit, Says: fmt.Sprintf("Searches of unit %s scan a space, because no index serves them: %s.", unit, strings.Join(searches, "; ")),
 			Do: advice, Command: v.command(args),
@@ -88,7 +91,8 @@ func (s *Scan) fix() (advice, args string) {
 		}
 		tags[i] = fmt.Sprintf(`",%s" to that of %s`, options, field)
 	}
-	advice = fmt.Sprintf("For the first search, use Read if those fields are the key. Otherwise extend the grid tags in the struct of space %s: append %s.", s.Space, list(tags))
+	advice = fmt.Sprintf("Extend the grid tags in the struct of space %s: append %s. A search by the key needs Read instead, and the removal of a parent "+
+		"searches for its children.", s.Space, list(tags))
 	return advice + " Or add the index now:",
 		fmt.Sprintf("space alter %s --%s %s", shellWord(s.Space), option, shellWord(strings.Join(index.Fields, ",")))
 }
