@@ -218,7 +218,7 @@ func TestABatchSearchesItsOwnWrites(t *testing.T) {
 // An ordered query in a batch ranks the uncommitted writes of the calls before it among the stored entries. Ties keep their
 // order when those commit, so an entry that has lost its first place never gets it back.
 func TestABatchRanksItsOwnWrites(t *testing.T) {
-	const calls = 60
+	const callers, calls = 16, 192
 	for name, step := range map[string]int{"distinct ranks": 1, "ties": 3, "all tie": 2 * calls} {
 		t.Run(name, func(t *testing.T) {
 			gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
@@ -245,14 +245,16 @@ func TestABatchRanksItsOwnWrites(t *testing.T) {
 				must(must(grid.OpenSpace[stay](ctx, g, "bookings")).Write(ctx, stay{"0", "ann", 0}))
 				var wg sync.WaitGroup
 				var firsts [calls]int
-				for range calls {
+				for range callers {
 					wg.Go(func() {
-						got, err := takeBest.Call(ctx, g, ticketRequest{Show: "hot"})
-						if err != nil || got[1] != (got[0]-1)/step {
-							t.Errorf("the number and the best entry are %v: %v", got, err)
-							return
+						for range calls / callers {
+							got, err := takeBest.Call(ctx, g, ticketRequest{Show: "hot"})
+							if err != nil || got[1] != (got[0]-1)/step {
+								t.Errorf("the number and the best entry are %v: %v", got, err)
+								return
+							}
+							firsts[got[0]-1] = got[2]
 						}
-						firsts[got[0]-1] = got[2]
 					})
 				}
 				if wg.Wait(); !slices.IsSorted(firsts[:]) {
