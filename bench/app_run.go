@@ -79,7 +79,8 @@ func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 		return err
 	}
 	g := &appGrid{appCell: t.appCell, db: t.db}
-	if t.servers = g; !t.side.isGrid() {
+	t.servers = g
+	if !t.side.isGrid() {
 		t.servers = &appPeer{appCell: t.appCell, db: t.db}
 	}
 	if t.addrs, err = t.servers.start(ctx); err != nil {

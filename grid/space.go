@@ -144,7 +144,8 @@ func (s *spaceCore) readInto(ctx context.Context, key any, run func(context.Cont
 	if err != nil {
 		return space.Entry{}, typed.NotFoundIn(&s.def, k, err)
 	}
-	if e.Key = k; v == nil {
+	e.Key = k
+	if v == nil {
 		return e, nil
 	}
 	return e, s.codec.Decode(e, v)

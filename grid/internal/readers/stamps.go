@@ -36,7 +36,8 @@ func (s *lastStamp) covers(stamp string) bool { return stamp != "" && stamp == s
 
 // record notes that work has been done after a stamp. Unless it is complete, it is repeated.
 func (s *lastStamp) record(stamp string, complete bool) {
-	if s.stamp = ""; complete {
+	s.stamp = ""
+	if complete {
 		s.stamp = stamp
 	}
 }

@@ -42,7 +42,8 @@ func (v *View) SearchGroup(q rpc.GroupSearch) (rpc.GroupMatches, bool) {
 	m.Entries = slices.DeleteFunc(m.Entries, func(e space.Entry) bool { return v.overlay.has(q.Space, e.Key) })
 	v.sawOverlay = v.sawOverlay || len(m.Entries) < stored
 	stored = len(m.Entries)
-	if m.Entries = v.overlay.appendMatches(m.Entries, q.Space, &filter); len(m.Entries) == stored {
+	m.Entries = v.overlay.appendMatches(m.Entries, q.Space, &filter)
+	if len(m.Entries) == stored {
 		return m, true
 	}
 	if q.Sorted { // an uncommitted write has no order number yet, which decides ties
