@@ -123,7 +123,7 @@ func (g *Grid) change(ctx context.Context, def *space.Definition, key any, field
 		r, err = g.do(ctx, op)
 	}
 	if err != nil {
-		return Changed[Entry]{}, typed.NotFoundIn(def, op.Key, err)
+		return Changed[Entry]{}, failedAt(ctx, def.Name, op.Key, typed.NotFoundIn(def, op.Key, err))
 	}
 	return Changed[Entry]{Value: entryOf(r.Entries[0]), Version: r.Version, Fields: r.Count}, nil
 }

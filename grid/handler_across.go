@@ -161,8 +161,8 @@ func (x *acrossCall) run(s *gridSource) error {
 		return tx.broken
 	case err != nil:
 		// A refusal is recorded if it is to be remembered, or if an earlier attempt may still commit.
-		if meant := x.record.refuse(err); x.call.ID == "" && !x.call.Repeat || x.call.ID != "" && !meant {
-			return refusalOf(err)
+		if meant := x.record.refuse(x.handler.g, err); x.call.ID == "" && !x.call.Repeat || x.call.ID != "" && !meant {
+			return x.handler.g.refusalOf(err)
 		}
 		tx.dropWrites()
 	}

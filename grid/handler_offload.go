@@ -3,7 +3,6 @@ package grid
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -165,9 +164,9 @@ func importResult(tx *Tx, s offloadSource, result *workerrun.Result, abandon fun
 	}
 	switch result.Outcome {
 	case workerrun.Refused:
-		return nil, &HandlerError{Code: result.Code, Message: string(result.Body)}
+		return nil, rpc.ReceivedError(result.Code, string(result.Body))
 	case workerrun.Failed:
-		return nil, errors.New(string(result.Body))
+		return nil, workerFailure{rpc.ReceivedError(result.Code, string(result.Body))}
 	default:
 		return result.Body, nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -74,7 +75,7 @@ func (h *hostedHandler) invokeOnce(s *groupSource) ([]space.Op, error) {
 	if broken := s.commit(err == nil); broken != nil {
 		return s.ops, broken
 	}
-	if err != nil && !a.refuse(err) {
+	if err != nil && !a.refuse(h.g, err) {
 		return a.appendTo(s.ops), nil
 	}
 	ops, err := h.remember(s.ops, s.run.call, def.ID, key, &a)
@@ -122,9 +123,9 @@ func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, e
 }
 
 // refuse makes a handler's error the outcome. It reports whether the handler meant it, so that it is kept.
-func (a *dedupRecord) refuse(err error) (meant bool) {
-	refusal := refusalOf(err)
-	a.Response, a.Refused, a.Code, a.Message = nil, true, refusal.Code, refusal.Message
+func (a *dedupRecord) refuse(g *Grid, err error) (meant bool) {
+	refusal := g.refusalOf(err)
+	a.Response, a.Refused, a.Code, a.Message = nil, true, rpc.SentCode(refusal), refusal.Message
 	_, meant = errors.AsType[*HandlerError](err)
 	return (meant || isViolation(err)) && refusal.Code != codePanic && router.TransientCode(err) == ""
 }

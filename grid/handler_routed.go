@@ -134,7 +134,7 @@ func (x *routedCall) run(s *gridSource, room []space.Op) ([]space.Op, error) {
 		tx.messages = txMessages{}
 	}
 	ops := tx.appendOps(room, err == nil)
-	if remembered := err == nil || outcome.refuse(err); remembered && key != nil {
+	if remembered := err == nil || outcome.refuse(h.g, err); remembered && key != nil {
 		def, err := s.definition(answerSpace)
 		if err != nil {
 			return nil, err

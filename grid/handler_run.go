@@ -10,16 +10,15 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // Codes of the rejections that the grid issues on a handler's behalf.
 const (
-	codePanic    = "panic"
-	codeTimeout  = "timeout"
+	codePanic    = errcode.Panic
+	codeTimeout  = errcode.Timeout
 	codeIDReused = "id-reused"
-	// codeConstraint is that of a run whose writes break a constraint.
-	codeConstraint = "grid.constraint"
 )
 
 // errAbandoned ends a run whose caller has already been told of the timeout.
@@ -81,10 +80,10 @@ func (h *hostedHandler) invoke(ctx context.Context, call *cluster.Invocation, v 
 		return append(s.ops, respond(response)), nil
 	case s.tx.imported != nil: // only the log can tell whether a worker's reads were current
 		var outcome dedupRecord
-		outcome.refuse(err)
+		outcome.refuse(h.g, err)
 		return outcome.appendTo(s.ops), nil
 	}
-	return s.ops, refusalOf(err)
+	return s.ops, h.g.refusalOf(err)
 }
 
 func respond(response []byte) space.Op {
@@ -92,23 +91,6 @@ func respond(response []byte) space.Op {
 		response = []byte{}
 	}
 	return space.Op{Code: space.OpRespond, Value: response}
-}
-
-// refusalOf converts a handler's error into the error that the caller receives.
-func refusalOf(err error) *HandlerError {
-	if code := router.TransientCode(err); code != "" {
-		return &HandlerError{Code: code, Message: err.Error()}
-	}
-	refusal, ok := errors.AsType[*HandlerError](err)
-	switch {
-	case !ok && isViolation(err):
-		return &HandlerError{Code: codeConstraint, Message: err.Error()}
-	case !ok:
-		return &HandlerError{Message: err.Error()}
-	case refusal.Code != "":
-		return &HandlerError{Code: refusal.Code, Message: err.Error()}
-	}
-	return refusal
 }
 
 // run runs the handler within its limits. If the result must be discarded, tx.broken gives the
@@ -131,7 +113,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 		}()
 		limit = time.AfterFunc(h.Timeout, func() {
 			h.task.Abandon()
-			h.task.Report(hosting.TimedOut, "a handler has run out of time and is abandoned", "timeout", h.Timeout)
+			h.task.ReportRequest(hosting.TimedOut, h.requestID(tx.handler.call), "a handler has run out of time and is abandoned", "timeout", h.Timeout)
 			abandon(&HandlerError{
 				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.handler.call.Handler, tx.handler.call.Unit, h.Timeout),
 			})
@@ -161,10 +143,9 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 		tx.broken = ErrUnknownHandler
 	case router.TransientCode(err) != "":
 		h.task.FailTransiently(err)
-	case !refused && isViolation(err):
-		h.task.Count(hosting.Refused)
 	case !refused:
-		h.task.Fail(err)
+		err = tx.handler.scope.Last.Explain(err)
+		h.reportError(tx.handler.call, err)
 	case refusal.Code != codePanic:
 		h.task.Count(hosting.Refused)
 	}
@@ -176,7 +157,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 func (h *hostedHandler) serve(tx *Tx) (response []byte, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			h.task.Report(hosting.Panicked, "a handler has panicked", "panic", r, "stack", string(debug.Stack()))
+			h.task.ReportRequest(hosting.Panicked, h.requestID(tx.handler.call), "a handler has panicked", "panic", r, "stack", string(debug.Stack()))
 			err = &HandlerError{
 				Code: codePanic, Message: fmt.Sprintf("handler %s of unit %s has panicked: %v (the log of its process has the stack)", tx.handler.call.Handler, tx.handler.call.Unit, r),
 			}

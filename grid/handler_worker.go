@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/workerrun"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -47,8 +48,8 @@ func (h *hostedHandler) serveMember(ctx context.Context, unit, name string, requ
 	}
 	result := workerrun.Result{Body: response, Messages: s.tx.messages.list}
 	if err != nil {
-		refusal := refusalOf(err)
-		result = workerrun.Result{Outcome: workerrun.Failed, Code: refusal.Code, Body: []byte(refusal.Message)}
+		refusal := h.g.refusalOf(err)
+		result = workerrun.Result{Outcome: workerrun.Failed, Code: rpc.SentCode(refusal), Body: []byte(refusal.Message)}
 		if _, meant := errors.AsType[*HandlerError](err); meant || isViolation(err) {
 			result.Outcome = workerrun.Refused
 		}

@@ -67,7 +67,7 @@ func (v txSpaceCore) writeDrawn(value any, options []WriteOption, insert bool) e
 		}
 		switch _, err := v.tx.read(v.s.def.Name, k, false); {
 		case err == nil:
-			return space.ErrExists
+			return v.tx.failedAt(v.s.def.Name, k, space.ErrExists)
 		case !errors.Is(err, ErrNotFound):
 			return err
 		}

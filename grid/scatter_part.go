@@ -156,7 +156,7 @@ func (h *hostedHandler) runDetached(ctx context.Context, call *cluster.Invocatio
 		case failure != nil:
 			abandon(failure)
 		case err != nil:
-			abandon(refusalOf(err))
+			abandon(h.g.refusalOf(err))
 		default:
 			done <- value
 		}

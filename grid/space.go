@@ -142,7 +142,7 @@ func (s *spaceCore) readInto(ctx context.Context, key any, run func(context.Cont
 	}
 	e, err := b.Entry(at)
 	if err != nil {
-		return space.Entry{}, typed.NotFoundIn(&s.def, k, err)
+		return space.Entry{}, failedAt(ctx, s.def.Name, k, typed.NotFoundIn(&s.def, k, err))
 	}
 	e.Key = k
 	if v == nil {

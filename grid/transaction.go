@@ -3,6 +3,7 @@ package grid
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -213,8 +214,8 @@ func (g *Grid) TransactionStatus(ctx context.Context, ref TransactionRef) (commi
 // Read returns the entry under a key of a space, including the transaction's own writes, or
 // ErrNotFound.
 func (tx *Tx) Read(spaceName string, key []byte) (Entry, error) {
-	e, err := tx.read(spaceName, key, true)
-	return typed.Detach(e), err
+	e, err := tx.readGiven(spaceName, key, true)
+	return typed.Detach(e), tx.failedAt(spaceName, key, err)
 }
 
 // read is Read without the copy. Unless versioned is set, the caller uses only the content.
@@ -301,7 +302,7 @@ func (tx *Tx) Take(spaceName string, key []byte) (Entry, error) {
 		return Entry{}, err
 	}
 	e, err := tx.remove(spaceName, key, false)
-	return typed.Detach(e), err
+	return typed.Detach(e), tx.failedAt(spaceName, key, err)
 }
 
 // Delete removes the entry under a key and reports whether there was one. For a delayed job, use [Tx.Cancel].
@@ -349,6 +350,9 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 		return nil, def.CheckMode(&space.Op{Code: space.OpCheck})
 	}
 	key = private.Space.StoredKey(def, key)
+	if !validKey(key) {
+		return nil, unfitKey(def, key)
+	}
 	p, err := tx.source.locate(def, key)
 	if err != nil {
 		return nil, err
@@ -358,6 +362,23 @@ func (tx *Tx) touch(spaceName string, key []byte) (*txEntry, error) {
 		x.def, x.table = def, def.Source.Number != 0
 	}
 	return x, err
+}
+
+func validKey(key []byte) bool { return len(key) > 0 && len(key) <= space.MaxKeyBytes }
+
+// readGiven is read for a key that the program has given. A handler finds nothing under one that no entry can have, so that it can
+// refuse its request as for any other unknown key.
+func (tx *Tx) readGiven(spaceName string, key []byte, versioned bool) (Entry, error) {
+	if tx.handler != nil && tx.broken == nil && !tx.source.forPort() && !validKey(key) {
+		return Entry{}, ErrNotFound
+	}
+	return tx.read(spaceName, key, versioned)
+}
+
+func unfitKey(def *space.Definition, key []byte) error {
+	return private.Space.Unfit(&space.Error{
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: a key of %d bytes", def.Name, len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes),
+	})
 }
 
 // entry returns the view of an entry, creating it on first access.

@@ -38,7 +38,8 @@ func (tx *Tx) change(spaceName string, key any, field func(key any) (any, error)
 	if op.Match != 0 {
 		return Entry{}, &space.Error{Code: space.CodeInvalid, Detail: "IfVersion in a transaction", Hint: "leave it out, or use If"}
 	}
-	return tx.mutate(def, &op, lease, renews)
+	e, err := tx.mutate(def, &op, lease, renews)
+	return e, tx.failedAt(def.Name, op.Key, err)
 }
 
 // mutate applies an OpChange. The entry gets the given lease if renews is set.

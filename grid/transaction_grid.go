@@ -60,9 +60,6 @@ func (s *gridSource) definition(name string) (*space.Definition, error) {
 }
 
 func (s *gridSource) locate(def *space.Definition, key []byte) (space.PartitionID, error) {
-	if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key of %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
-	}
 	return s.g.partitionOf(def.ID, key), nil
 }
 

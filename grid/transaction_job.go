@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/jobstate"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // jobFeature names Cancel and Reschedule in errors.
@@ -139,7 +140,7 @@ func (tx *Tx) reschedule(spaceName string, key []byte, at time.Time, change func
 func markDue(e *Entry, at time.Time, delay time.Duration) ([]byte, error) {
 	switch {
 	case at.Year() > 9999:
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%v is after the year 9999", at), Hint: "the job is unchanged"}
+		return nil, private.Space.Unfit(&space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%v is after the year 9999", at), Hint: "the job is unchanged"})
 	case e.Kind != Fields && delay > space.MaxClaimLease:
 		return nil, &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("job %q can wait for an hour at most", e.Key), Hint: "it is unchanged; only an entry of fields can record a later time",

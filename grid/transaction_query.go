@@ -44,7 +44,7 @@ func (tx *Tx) first(def *space.Definition, f Filter) (Entry, error) {
 	case err != nil:
 		return Entry{}, err
 	case len(found) == 0:
-		return Entry{}, ErrNotFound
+		return Entry{}, tx.failedAt(def.Name, nil, ErrNotFound)
 	}
 	return found[0], nil
 }

@@ -35,9 +35,9 @@ func (v txSpaceCore) read(key, value any) error {
 	if err != nil {
 		return err
 	}
-	e, err := v.tx.read(v.s.def.Name, k, false)
+	e, err := v.tx.readGiven(v.s.def.Name, k, false)
 	if err != nil {
-		return typed.NotFoundIn(&v.s.def, k, err)
+		return v.tx.failedAt(v.s.def.Name, k, typed.NotFoundIn(&v.s.def, k, err))
 	}
 	return v.decode(&e, value)
 }

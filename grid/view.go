@@ -182,7 +182,7 @@ func (v *viewCore) get(ctx context.Context, key []byte) (space.Entry, error) {
 	case err != nil:
 		return e, viewError(err)
 	case !ok:
-		return e, ErrNotFound
+		return e, failedAt(ctx, v.space.def.Name, key, ErrNotFound)
 	}
 	return e, nil
 }

@@ -69,7 +69,10 @@ func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn
 	if err != nil {
 		return nil, err
 	}
-	return grid.Marshal(response)
+	if body, err = grid.Marshal(response); err != nil {
+		return nil, fmt.Errorf("the response cannot be sent: %v", err) //nolint:errorlint // the request is not at fault
+	}
+	return body, nil
 }
 
 // begin admits one request, unless Drain was called after the member looked up the handler. The
@@ -102,7 +105,7 @@ func Refusal(code string) error {
 }
 
 // Refuse returns an error with which a handler rejects a request. The caller receives it as a
-// *grid.HandlerError, and nothing has changed.
+// *grid.HandlerError, and nothing has changed. A typed route answers it with 422 and the code "refused", without its text.
 func Refuse(format string, args ...any) error {
 	return &grid.HandlerError{Message: fmt.Sprintf(format, args...)}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/processingunit/internal/jsonroute"
 )
 
 // HTTP adds a route, with a pattern of http.ServeMux. Under member.Main, routes are served at --app, apart
@@ -65,11 +66,15 @@ func (rt *route) serve(task *hosting.Task, w http.ResponseWriter, r *http.Reques
 				panic(http.ErrAbortHandler)
 			}
 			clear(w.Header())
+			if _, typed := rt.handler.(*jsonroute.Route); typed {
+				jsonroute.WriteError(w, r, http.StatusInternalServerError, "")
+				return
+			}
 			http.Error(w, "the handler has failed", http.StatusInternalServerError)
 		case out.status >= http.StatusInternalServerError:
 			out.reportFailure(task)
 		case out.status >= http.StatusBadRequest:
-			task.Count(hosting.Refused)
+			out.reportRefusal(task)
 		default:
 			task.Count(hosting.OK)
 		}
@@ -84,8 +89,10 @@ func (rt *route) serve(task *hosting.Task, w http.ResponseWriter, r *http.Reques
 type routeWriter struct {
 	http.ResponseWriter
 	ctx    context.Context
-	status int   // 0 until it is written
-	cause  error // of a typed route's server error
+	status int // 0 until it is written
+	// cause is the error that a typed route hides, and request the id that it answers with instead.
+	cause   error
+	request string
 }
 
 // WriteHeader implements http.ResponseWriter.

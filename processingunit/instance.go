@@ -136,7 +136,7 @@ func (u *Unit) host(g *grid.Grid, handles bool, unhealthy error) (*dispatch.Host
 		task := host.Task(u.name, hosting.Service, s.name, c.Logger)
 		spec.Services[s.name] = dispatch.Service{
 			Idempotent: s.idempotent, Serve: func(ctx context.Context, request []byte) dispatch.Reply {
-				return s.serve(ctx, host.Dispatcher(), task, request)
+				return s.serve(ctx, host, u.name, task, request)
 			},
 		}
 	}

@@ -31,20 +31,21 @@ import (
 //
 // An error is answered with {"refusal":CODE,"error":TEXT,"effect":"none"}, where the effect may also be "unknown" or
 // "done". A [Refusal] of the method has the status 422, and its whole text. A violated constraint has 409 or 422,
-// grid.ErrNotFound 404, a transient error 503, and an unknown outcome 504. Any other error is logged, and answered with
-// 500 without its text. That includes one of [Refuse], which a caller cannot tell from a failure.
+// grid.ErrNotFound 404, a transient error 503, and an unknown outcome 504. A value that does not fit its column or type,
+// and an error of [Refuse], have 422 without their text. Any other error is answered with 500, also without it. Where a
+// text is hidden, the member "request" has an id under which the log has it.
 //
 // Writes from the pages of other origins get 403: see [Unit.AllowOrigins]. Route panics as Unit.HTTP does, and if the
 // pattern has no method, or a wildcard that names no field.
 func (m Method[Request, Response]) Route(u *Unit, pattern string, login func(r *http.Request, request *Request) (user string, err error)) {
-	rt, err := jsonroute.New(u.routeConfig(pattern, true), m.From(u), login)
+	rt, err := jsonroute.New(u.routeConfig(pattern, m.Unit, m.Name, true), m.From(u), login)
 	u.addTypedRoute(pattern, rt, err)
 }
 
 // Route serves the service to browsers, as [Method.Route] does a method. A service is not deduplicated: the
 // Idempotency-Key only determines its [RequestID]. An error of its handler has the effect "unknown", since nothing is undone.
 func (s Service[Request, Response]) Route(u *Unit, pattern string, login func(r *http.Request, request *Request) (user string, err error)) {
-	rt, err := jsonroute.New(u.routeConfig(pattern, false), s.From(u), login)
+	rt, err := jsonroute.New(u.routeConfig(pattern, s.Unit, s.Name, false), s.From(u), login)
 	u.addTypedRoute(pattern, rt, err)
 }
 
@@ -63,11 +64,11 @@ func (u *Unit) AllowOrigins(origins ...string) {
 	})
 }
 
-func (u *Unit) routeConfig(pattern string, method bool) jsonroute.Config {
+func (u *Unit) routeConfig(pattern, unit, name string, method bool) jsonroute.Config {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return jsonroute.Config{
-		Pattern: pattern, Origins: u.origins, Strict: u.config.RefuseUnknownFields, Method: method, Report: noteCause,
+		Pattern: pattern, Unit: unit, Name: name, Origins: u.origins, Strict: u.config.RefuseUnknownFields, Method: method, Report: noteCause,
 		Transient: func(err error) bool { return engine.Host(u.Grid()).Dispatcher().TransientCode(err) != "" },
 	}
 }
@@ -111,13 +112,20 @@ func errorWriters(routes []route) map[string]httproute.ErrorWriter {
 	return writers
 }
 
-// noteCause keeps the cause of a server error for reportFailure.
-func noteCause(w http.ResponseWriter, cause error) {
+// noteCause keeps the cause of an error for the log.
+func noteCause(w http.ResponseWriter, request string, cause error) {
 	switch w := w.(type) {
 	case *routeWriter:
-		w.cause = cause
+		w.request, w.cause = request, cause
 	case interface{ Unwrap() http.ResponseWriter }:
-		noteCause(w.Unwrap(), cause)
+		noteCause(w.Unwrap(), request, cause)
+	}
+}
+
+// reportRefusal counts a response with a status from 400 to 499, and logs the text that it hides.
+func (w *routeWriter) reportRefusal(task *hosting.Task) {
+	if task.Count(hosting.Refused); w.cause != nil {
+		task.NoteRequest(w.request, "a route has refused a request", "error", w.cause, "status", w.status)
 	}
 }
 
@@ -129,6 +137,6 @@ func (w *routeWriter) reportFailure(task *hosting.Task) {
 	case w.status == http.StatusServiceUnavailable:
 		task.FailTransiently(w.cause)
 	default:
-		task.Report(hosting.Failed, "a route has answered with a server error", "error", w.cause, "status", w.status)
+		task.ReportRequest(hosting.Failed, w.request, "a route has answered with a server error", "error", w.cause, "status", w.status)
 	}
 }

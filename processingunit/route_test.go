@@ -67,7 +67,7 @@ func (g gift) outcome() error {
 // donorLogin takes the user from a header. Some names stand for errors.
 func donorLogin(r *http.Request, g *gift) (string, error) {
 	g.Donor = r.Header.Get("User")
-	return g.Donor, giftErrors[g.Donor]
+	return g.Donor, gift{Do: g.Donor}.outcome()
 }
 
 func charity(c processingunit.Config, origins ...string) *processingunit.Unit {
@@ -163,6 +163,7 @@ func TestTypedRouteAnswers(t *testing.T) {
 			{`POST /gifts {"fund":"a"}`, "401 unauthorized none", "User", "uncoded"},
 			{`POST /gifts {"fund":"a"}`, "503 unavailable none", "User", "load"},
 			{`POST /gifts {"fund":"a"}`, "500 internal none", "User", "fail"},
+			{`POST /gifts {"fund":"a"}`, "500 internal unknown", "User", "panic"},
 
 			{`POST /funds/a {"do":"refuse"}`, "422 closed none"},
 			{`POST /funds/a {"do":"miss"}`, "404 not-found none"},
@@ -172,7 +173,7 @@ func TestTypedRouteAnswers(t *testing.T) {
 			{`POST /funds/a {"do":"load"}`, "503 unavailable none"},
 			{`POST /funds/a {"do":"hang"}`, "503 unavailable none"},
 			{`POST /funds/a {"do":"fail"}`, "500 internal none"},
-			{`POST /funds/a {"do":"uncoded"}`, "500 internal none"},
+			{`POST /funds/a {"do":"uncoded"}`, "422 refused none"},
 			{`POST /funds/a {"do":"panic"}`, "500 internal none"},
 
 			{`GET /funds/a?do=refuse`, "422 closed unknown"},
@@ -188,7 +189,7 @@ func TestTypedRouteAnswers(t *testing.T) {
 		if w := callRoute(t.Context(), u, `POST /funds/a {"do":"refuse"}`); !strings.Contains(w.Body.String(), `"error":"closed: come back tomorrow"`) {
 			t.Errorf("a refusal lacks its text: %s", w.Body)
 		}
-		if log.count("POST /gifts", "login: "+secretText, "status=500") != 1 || log.count("POST /funds/{fund}", secretText, "status=500") != 1 {
+		if log.count("POST /gifts", "login: "+secretText, "status=500") != 1 || log.count("POST /funds/{fund}", secretText, "status=500", "visitors see") != 1 {
 			t.Errorf("the log lacks a cause:\n%s", &log.text)
 		}
 		time.Sleep(2 * time.Second) // for the abandoned runs

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -45,7 +46,7 @@ func (s Service[Request, Response]) Handle(u *Unit, serve func(ctx context.Conte
 			return nil, err
 		}
 		if body, err = grid.Marshal(response); err != nil {
-			return nil, fmt.Errorf("the service has run, but its response cannot be sent: %w", err)
+			return nil, fmt.Errorf("the service has run, but its response cannot be sent: %v", err) //nolint:errorlint // the request is not at fault
 		}
 		return body, nil
 	}
@@ -101,38 +102,40 @@ type service struct {
 }
 
 // serve runs one call, and records its outcome in task.
-func (s *service) serve(ctx context.Context, d *dispatch.Dispatcher, task *hosting.Task, request []byte) (reply dispatch.Reply) {
+func (s *service) serve(ctx context.Context, host *hosting.Host, unit string, task *hosting.Task, request []byte) (reply dispatch.Reply) {
 	begun, result := task.Begin(), hosting.Panicked
 	var err error
 	inTime := context.AfterFunc(ctx, func() {
 		if task.Abandon(); errors.Is(context.Cause(ctx), dispatch.ErrTimeout) {
-			task.Report(hosting.TimedOut, "a service has run out of time and is abandoned")
+			task.ReportRequest(hosting.TimedOut, errcode.RequestID(unit, s.name, nil, request), "a service has run out of time and is abandoned")
 		}
 	})
 	defer func() {
 		if r := recover(); r != nil {
-			task.Log(hosting.Panicked, "a service has panicked", "panic", r, "stack", string(debug.Stack()))
-			reply = dispatch.Reply{Status: dispatch.Refused, Code: "panic", Body: fmt.Appendf(nil, "%s has panicked: %v (the log of its instance has the stack)", task, r)}
+			task.Log(hosting.Panicked, "a service has panicked", "panic", r, "stack", string(debug.Stack()), "request", errcode.RequestID(unit, s.name, nil, request))
+			reply = dispatch.Reply{Status: dispatch.Refused, Code: errcode.Panic, Body: fmt.Appendf(nil, "%s has panicked: %v (the log of its instance has the stack)", task, r)}
 		}
 		abandoned := !inTime()
 		switch task.End(begun, abandoned); {
 		case abandoned:
 		case result == hosting.Failed:
-			task.Fail(err)
+			_, shown := host.EncodeError(err)
+			task.FailCall(errcode.RequestID(unit, s.name, nil, request), err, shown)
 		case result == hosting.Transient:
 			task.FailTransiently(err)
 		default:
 			task.Count(result)
 		}
 	}()
-	response, err := s.code(hosting.WithTask(ctx, task), request)
+	run := &hosting.ServiceRun{Context: ctx, Task: task}
+	response, err := s.code(run, request)
 	if err == nil {
 		result = hosting.OK
 		return dispatch.Reply{Body: response}
 	}
 	result, reply = hosting.Failed, dispatch.Reply{Status: dispatch.Refused, Body: []byte(err.Error())}
-	transient := d.TransientCode(err)
-	switch refusal, refused := errors.AsType[*grid.HandlerError](err); {
+	transient := host.Dispatcher().TransientCode(err)
+	switch _, refused := errors.AsType[*grid.HandlerError](err); {
 	case errors.Is(err, grid.ErrIndeterminate):
 		reply.Status = dispatch.Indeterminate
 	case transient != "" && s.idempotent:
@@ -140,8 +143,12 @@ func (s *service) serve(ctx context.Context, d *dispatch.Dispatcher, task *hosti
 	case transient != "": // it may have had effects before, which a caller's retry of ErrUnavailable would repeat
 		result, reply.Code = hosting.Transient, dispatch.CodeInterrupted
 		reply.Body = append(reply.Body, " (the service was interrupted, and what it did before is not undone: retry after a pause if that may be repeated)"...)
-	case refused:
-		result, reply.Code = hosting.Refused, refusal.Code
+	default:
+		if result = hosting.Refused; !refused {
+			result, err = hosting.Failed, run.Last.Explain(err)
+		}
+		code, message := host.EncodeError(err)
+		reply.Code, reply.Body = code, []byte(message)
 	}
 	return reply
 }

@@ -107,7 +107,11 @@ func lastErrorTable(functions []dispatch.Function) *cli.Table {
 	t := &cli.Table{Header: []string{"KIND", "FUNCTION", "TIME", "INSTANCE", "LAST ERROR"}}
 	for _, f := range functions {
 		if e := f.LastError; e != nil {
-			t.Add(f.Kind, f.Name, e.At.Local().Format(time.DateTime), e.Instance, e.Error)
+			text := e.Error
+			if e.Request != "" {
+				text += " [request " + e.Request + "]"
+			}
+			t.Add(f.Kind, f.Name, e.At.Local().Format(time.DateTime), e.Instance, text)
 		}
 	}
 	return t

@@ -36,6 +36,8 @@ type Problem struct {
 	Offset *int `json:"offset,omitempty"`
 	// Refusal is the code with which a handler has refused, if it has one.
 	Refusal string `json:"refusal,omitempty"`
+	// Request is the id under which the log has the error of a handler, unless that is a refusal of the application.
+	Request string `json:"request,omitempty"`
 	// Constraint is the name of the constraint that the request would have broken, and ConstraintKind its kind.
 	Constraint     string `json:"constraint,omitempty"`
 	ConstraintKind string `json:"constraint_kind,omitempty"`

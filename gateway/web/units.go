@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/unitcall"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 )
 
 // invoke calls a handler of a unit: request and response are JSON here and
@@ -52,11 +53,15 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 	if queryFlag(r, "each") {
 		return call.Explain(r.Context(), s.grid, s.scatterEach(w, r, key, call.Request))
 	}
-	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) { return s.call(r, key, call.Request) })
+	var sent []byte // the key, which Do may derive
+	response, err := call.Do(r.Context(), s.grid, func(key []byte) ([]byte, error) {
+		sent = key
+		return s.call(r, key, call.Request)
+	})
 	if len(in.Key) == 0 && errors.Is(err, grid.ErrUnknownHandler) { // 400, as for a method without its key
 		return invalid(detail(err), "GET /openapi.json lists the handlers")
 	} else if err != nil {
-		return err
+		return withRequestID(err, &call, sent)
 	}
 	body := []byte(`{"response":`)
 	if len(response) == 0 {
@@ -65,6 +70,17 @@ func (s *Server) invoke(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeBody(w, http.StatusOK, typeJSON, append(body, '}', '\n'))
+}
+
+// withRequestID adds the id of a call to an error that its handler has logged.
+func withRequestID(err error, call *unitcall.Call, key []byte) error {
+	refusal, refused := errors.AsType[*grid.HandlerError](err)
+	if !refused || errors.Is(err, errcode.ErrRefused) || refusal.Code != "" && !errcode.IsOwn(refusal.Code) || errors.Is(err, grid.ErrServiceInterrupted) {
+		return err
+	}
+	p := problemOf(err)
+	p.Request = errcode.RequestID(call.Unit, call.Handler, key, call.Request)
+	return p
 }
 
 // call makes the call, once for its Idempotency-Key if it has one. Below the level that knows

@@ -38,7 +38,7 @@ func (d *Definition) BindCondition(p *predicate.Predicate) (*predicate.Predicate
 
 func (d *Definition) refuseBinding(err error) error {
 	if refused, ok := errors.AsType[*predicate.Error](err); ok {
-		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, refused.Detail), Hint: refused.Hint}
+		return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, refused.Detail), Hint: refused.Hint, unfit: true}
 	}
 	return err
 }

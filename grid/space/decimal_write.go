@@ -244,5 +244,5 @@ func (d *Definition) refuseWrite(key []byte, f Field, why error) error {
 	case errors.Is(why, decimal.ErrTooLong):
 		hint = "write a shorter number"
 	}
-	return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("%sfield %s is declared as %s and %v", detail, f.Path, f.valueTypeName(), why), Hint: "nothing was changed; " + hint}
+	return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("%sfield %s is declared as %s and %v", detail, f.Path, f.valueTypeName(), why), Hint: "nothing was changed; " + hint, unfit: true}
 }

@@ -65,6 +65,9 @@ type Error struct {
 	Code   Code
 	Detail string // what was wrong, for people
 	Hint   string // what to do next, may be empty
+
+	// unfit says that a key or a value is at fault, and not the way in which the program uses the grid.
+	unfit bool
 }
 
 // Error returns the code, the detail and the hint in one line.

@@ -165,7 +165,7 @@ func (d *Definition) CheckRouting(key []byte, kind Kind, value []byte) error {
 	if text, ok := routingText(kind, value, d.Routing); ok {
 		detail = fmt.Sprintf("space %q: %s is %q, the key %q has the tag %q", d.Name, d.Routing, text, key, tagOf(key))
 	}
-	return &Error{Code: CodeInvalid, Detail: detail, Hint: fmt.Sprintf("write it under a key with {the text of %s} in it", d.Routing)}
+	return &Error{Code: CodeInvalid, Detail: detail, Hint: fmt.Sprintf("write it under a key with {the text of %s} in it", d.Routing), unfit: true}
 }
 
 // routed reports whether key and value agree on where the entry lies.

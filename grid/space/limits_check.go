@@ -27,7 +27,7 @@ func (d *Definition) CheckLimits(key []byte, kind Kind, value []byte) error {
 
 func (d *Definition) checkLimits(limits []Limit, key []byte, kind Kind, value []byte) error {
 	if detail := exceededLimit(d, limits, key, kind, value); detail != "" {
-		return &Error{Code: CodeInvalid, Detail: detail, Hint: limitHint}
+		return &Error{Code: CodeInvalid, Detail: detail, Hint: limitHint, unfit: true}
 	}
 	return nil
 }
@@ -53,6 +53,8 @@ func explainedError(code Code, detail string) *Error {
 		err.Hint = constraintHint
 	case strings.HasSuffix(detail, uncheckedDetail):
 		err.Hint = uncheckedHint
+	default:
+		err.unfit = true
 	}
 	return err
 }

@@ -97,6 +97,15 @@ func (privateAPI) ConstraintName(l *Limit, spaceName string, kind ConstraintKind
 	return l.constraintName(spaceName, kind)
 }
 
+// Errors about a key or a value that does not fit its type or column.
+
+func (privateAPI) IsUnfit(e *Error) bool { return e.unfit }
+
+func (privateAPI) Unfit(e *Error) *Error {
+	e.unfit = true
+	return e
+}
+
 // Claims and delays.
 
 func (privateAPI) EditsClaim(c *Change) bool          { return c.editsClaim() }

@@ -106,7 +106,7 @@ func (d *Definition) refuseSQL(key []byte, f Field, why error) error {
 	if errors.Is(why, sqltype.ErrNoLabel) {
 		return (&ConstraintError{Space: d.Name, Name: f.Path, Kind: Check}).because("%s", reason)
 	}
-	return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, reason), Hint: constraintHint}
+	return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: %s", d.Name, reason), Hint: constraintHint, unfit: true}
 }
 
 // Earlier releases see only the stored type of a field, and no field at all unless the space lists its fields. The

@@ -65,7 +65,7 @@ func (o *Op) validate(decode decodePredicate, requests decodeRequest) *Error {
 	unkeyed := o.Code == OpTakeMatch || o.Code >= OpReadMatch && o.Code != OpClaim && o.Code != OpCheckValue && o.Code != OpStructure
 	switch {
 	case !unkeyed && len(o.Key) == 0:
-		return &Error{Code: CodeInvalid, Detail: "the key is empty"}
+		return &Error{Code: CodeInvalid, Detail: "the key is empty", unfit: true}
 	case len(o.Key) > MaxKeyBytes:
 		return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("the key has %d bytes", len(o.Key)), Hint: fmt.Sprintf("at most %d", MaxKeyBytes)}
 	case o.Code == OpStructure:

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -17,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/console/js"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 )
 
 const (
@@ -133,7 +133,10 @@ func refusalOf(err error) string {
 	if !ok || refused.Code == "timeout" || refused.Code == "panic" {
 		return ""
 	}
-	return cmp.Or(refused.Code, "refused")
+	if refused.Code == "" || errcode.NeedsLevel(refused.Code) {
+		return "refused"
+	}
+	return refused.Code
 }
 
 // explain is Config.Explain for pages. The grid's own texts name members, users and filters, so they go only to

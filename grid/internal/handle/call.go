@@ -101,11 +101,11 @@ func responseOf(reply space.Reply, err error) ([]byte, error) {
 	case len(last.Entries) != 1:
 		return nil, fmt.Errorf("%w: the answer has no response", rpc.ErrIndeterminate)
 	case last.Count == rpc.Refused:
-		refusal := &rpc.HandlerError{Message: string(last.Entries[0].Value)}
+		var code string
 		if n := len(reply.Results); n > 1 && len(reply.Results[n-2].Entries) == 1 {
-			refusal.Code = string(reply.Results[n-2].Entries[0].Value)
+			code = string(reply.Results[n-2].Entries[0].Value)
 		}
-		return nil, router.CallerError(refusal)
+		return nil, router.CallerError(rpc.ReceivedError(code, string(last.Entries[0].Value)))
 	}
 	return bytes.Clone(last.Entries[0].Value), nil // on a member the reply aliases the deduplication record
 }

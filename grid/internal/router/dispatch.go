@@ -44,7 +44,7 @@ func DispatchConfig(r *Router, dial wire.Dialer, awaitCopies func(context.Contex
 		Agree:  r.Agree, Refresh: r.Refresh, Pool: &links, Kind: rpc.CallDispatch, Dial: dial, AwaitCopies: awaitCopies,
 		Errors: dispatch.Errors{
 			Unavailable: rpc.ErrUnavailable, Indeterminate: rpc.ErrIndeterminate, UnknownHandler: rpc.ErrUnknownHandler, Closed: rpc.ErrRouterClosed,
-			Refusal:       func(code, message string) error { return CallerError(&rpc.HandlerError{Code: code, Message: message}) },
+			Refusal:       func(code, message string) error { return CallerError(rpc.ReceivedError(code, message)) },
 			TransientCode: TransientCode,
 		},
 	}

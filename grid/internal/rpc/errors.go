@@ -69,41 +69,6 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("cluster: this member does not lead group %d, %s does (ask it)", e.Group, e.Leader)
 }
 
-// HandlerError is a rejection by a unit's handler. The handler's transaction had no effect.
-type HandlerError struct {
-	Message string
-	// Code is what programs branch on, such as "sold-out"; it may be empty. The grid's own
-	// are "panic", "timeout", "id-reused" and those that begin with "grid.".
-	Code string
-}
-
-// Is makes errors.Is match handler errors that have the same non-empty code. It also matches
-// space.ErrNotFound, ErrExists, ErrUnmet, ErrRange and ErrClaimed if the handler has returned one of them,
-// wrapped or not. These are recognized by their text, which members of every release send.
-func (e *HandlerError) Is(target error) bool {
-	if own, ok := target.(*space.Error); ok {
-		switch own.Code {
-		case space.CodeNotFound, space.CodeExists, space.CodeUnmet, space.CodeRange, space.CodeClaimed:
-			return strings.Contains(e.Message, (&space.Error{Code: own.Code}).Error())
-		}
-	}
-	t, ok := target.(*HandlerError)
-	return ok && e.Code != "" && t.Code == e.Code
-}
-
-// Unwrap returns the violation of a constraint with which the handler has failed, or nil.
-func (e *HandlerError) Unwrap() error {
-	_, detail, _ := strings.Cut(e.Message, space.ErrInvalid.Error()+": ")
-	err := &space.Error{Code: space.CodeInvalid, Detail: strings.TrimSuffix(detail, " (nothing was written)")}
-	if _, violation := errors.AsType[*space.ConstraintError](err); !violation {
-		return nil
-	}
-	return err
-}
-
-// Error returns the handler's message.
-func (e *HandlerError) Error() string { return e.Message }
-
 // ErrLineFull is returned when the per-key queue for calls of handlers is full. The call had no
 // effect. A Router does not retry it; the caller should, after a backoff. It matches
 // [ErrOverloaded] and [ErrUnavailable].
@@ -225,7 +190,7 @@ func ToWire(err error) *wire.Error {
 	case errors.Is(err, ErrUnknownHandler):
 		return &wire.Error{Code: errUnknownHandler}
 	case errors.As(err, &handler):
-		return &wire.Error{Code: errHandler, Message: handler.Message, Detail: []byte(handler.Code)}
+		return &wire.Error{Code: errHandler, Message: handler.Message, Detail: []byte(SentCode(handler))}
 	case errors.As(err, &refused):
 		return &wire.Error{Code: errSpace + uint16(refused.Code), Message: refused.Detail, Detail: []byte(refused.Hint)}
 	}
@@ -283,7 +248,7 @@ func FromWire(err error) error {
 	case errUnknownHandler:
 		return ErrUnknownHandler
 	case errHandler:
-		return &HandlerError{Message: e.Message, Code: string(e.Detail)}
+		return ReceivedError(string(e.Detail), e.Message)
 	case CodeInvalid, errOther:
 		return fmt.Errorf("cluster: the member answered: %s", e.Message)
 	}

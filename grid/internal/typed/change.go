@@ -138,7 +138,7 @@ func (c *Codec) KeyField(given any) (any, error) {
 		_ = f.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(key) // a failure shows in the comparison below
 	}
 	if !bytes.Equal(keyOf(f), key) {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of type %s", key, f.Type()), Hint: "give the key as the key field's type"}
+		return nil, private.Space.Unfit(&space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of type %s", key, f.Type()), Hint: "give the key as the key field's type"})
 	}
 	if gocodec.TextKey(f.Type()) {
 		return string(key), nil
@@ -205,7 +205,9 @@ func errPath(what, path string, err error) error {
 		return nil
 	}
 	if e, ok := errors.AsType[*space.Error](err); ok {
-		return &space.Error{Code: e.Code, Detail: fmt.Sprintf("%s %q: %s", what, path, e.Detail), Hint: e.Hint}
+		named := *e
+		named.Detail = fmt.Sprintf("%s %q: %s", what, path, e.Detail)
+		return &named
 	}
 	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%s %q: %v", what, path, err)}
 }

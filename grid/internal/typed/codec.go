@@ -64,7 +64,7 @@ func (c *Codec) LeaseOf(v any) (time.Duration, error) {
 		if d := time.Until(x); d > 0 {
 			return d, nil
 		}
-		return 0, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the lease has ended at %s", x.Format(time.RFC3339)), Hint: "write a time to come, or the zero time for the space's default"}
+		return 0, private.Space.Unfit(&space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the lease has ended at %s", x.Format(time.RFC3339)), Hint: "write a time to come, or the zero time for the space's default"})
 	}
 	panic("grid: a lease of another type")
 }

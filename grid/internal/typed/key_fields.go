@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Keys is a key of several fields: their values, in the order of the struct.
@@ -46,7 +47,7 @@ func (k Keys) spell() ([]byte, error) {
 		case time.Time:
 			encoded := msgp.AppendTime(nil, v)
 			if parts[i], _ = compositekey.Part(encoded); !msgp.IsCanonical(encoded) {
-				err = &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key has a time in the year %d", v.UTC().Year()), Hint: "the years are 0 to 9999"}
+				err = private.Space.Unfit(&space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("a key has a time in the year %d", v.UTC().Year()), Hint: "the years are 0 to 9999"})
 			}
 		default:
 			parts[i], err = Key(v)
@@ -235,7 +236,7 @@ func (l *Layout) defaultsOf(key []byte) (keyDefaults, error) {
 		parts = compositekey.Split(own)
 	}
 	if len(parts) != len(l.keyParts) {
-		return nil, &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of %s", key, l.GoType), Hint: "pass grid.Keys, or the struct"}
+		return nil, private.Space.Unfit(&space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("%q is no key of %s", key, l.GoType), Hint: "pass grid.Keys, or the struct"})
 	}
 	names, values := l.keyParts, make(Keys, len(parts))
 	for i, part := range parts {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
@@ -122,7 +123,7 @@ func (v *visit) login() bool {
 		return true
 	}
 	user, err := callLogin(v.room.config.Login, v.r)
-	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused && refusal.Code != "" {
+	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused && refusal.Code != "" && !errcode.IsOwn(refusal.Code) {
 		v.refuse(http.StatusUnauthorized, refusal.Code, err.Error(), 0)
 	} else if refused {
 		v.refuse(http.StatusUnauthorized, "unauthorized", "The login was refused.", 0)

@@ -51,7 +51,7 @@ func convert(def *space.Definition, f space.Field, v []byte) ([]byte, error) {
 	if f.Type == predicate.String && msgp.KindOf(v) == msgp.Bytes {
 		hint += "; in Go, give a UUID the tag option text"
 	}
-	return nil, refuse(def, hint, "field %s is declared as %s and cannot hold %s", f.Path, f.Type, excerpt(v))
+	return nil, refuseValue(def, hint, "field %s is declared as %s and cannot hold %s", f.Path, f.Type, excerpt(v))
 }
 
 // exactly is convert for a value of another type; nil if anything would be lost or guessed.

@@ -88,14 +88,14 @@ func withKey(def *space.Definition, key, fields []byte) ([]byte, error) {
 	case says(v, key), !msgp.IsCanonical(fields), ok && says(v, space.OriginalKey(key)): // the last is a second dead letter of its key
 		return fields, nil
 	case ok && msgp.KindOf(v) != msgp.Nil:
-		return nil, refuse(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, def.Key, excerpt(v))
+		return nil, refuseValue(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, def.Key, excerpt(v))
 	}
 	v, err := fromKey(def, def.Key, ownPart(def, key))
 	if err != nil {
 		return nil, err
 	}
 	if fields, err = msgp.SetField(nil, fields, def.Key, v); err != nil {
-		return nil, refuse(def, "", "field %s: %v", def.Key, err)
+		return nil, refuseValue(def, "", "field %s: %v", def.Key, err)
 	}
 	return fields, nil
 }
@@ -133,7 +133,7 @@ func fromKey(def *space.Definition, path string, text []byte) ([]byte, error) {
 	if i := slices.IndexFunc(def.Fields, func(f space.Field) bool { return f.Path == path }); i >= 0 {
 		v, err := convert(def, def.Fields[i], v)
 		if err == nil && !says(v, text) {
-			err = refuse(def, "a key is text, bytes or an integer", "field %s is declared as %s, and cannot hold the key %q", path, def.Fields[i].Type, text)
+			err = refuseValue(def, "a key is text, bytes or an integer", "field %s is declared as %s, and cannot hold the key %q", path, def.Fields[i].Type, text)
 		}
 		return v, err
 	}

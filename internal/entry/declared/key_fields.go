@@ -31,7 +31,7 @@ func joinParts(def *space.Definition, names []string, fields []byte, part func(*
 	for i, name := range names {
 		v, ok := msgp.Field(fields, name)
 		if !ok || msgp.KindOf(v) == msgp.Nil {
-			return nil, refuse(def, "give all of "+strings.Join(names, ", "), "the entry has no field %q, which is a part of its key", name)
+			return nil, refuseValue(def, "give all of "+strings.Join(names, ", "), "the entry has no field %q, which is a part of its key", name)
 		}
 		var err error
 		if parts[i], err = part(def, name, v); err != nil {
@@ -62,7 +62,7 @@ func untypedPart(def *space.Definition, name string, v []byte) ([]byte, error) {
 			return part, nil
 		}
 	}
-	return nil, refuse(def, "a part of a key is text, bytes, an integer, a boolean or a time", "the key field %s cannot hold %s", name, excerpt(v))
+	return nil, refuseValue(def, "a part of a key is text, bytes, an integer, a boolean or a time", "the key field %s cannot hold %s", name, excerpt(v))
 }
 
 // inDeclaredType returns the value that a write of v to a top-level field stores.
@@ -85,7 +85,7 @@ func splitKey(def *space.Definition, key []byte) ([][]byte, error) {
 	own := ownPart(def, key)
 	parts := compositekey.Split(own)
 	if len(parts) != len(def.KeyFields) || !bytes.Equal(compositekey.Join(parts), own) {
-		return nil, refuse(def, `separate their values by colons, and write \: and \\ for those characters in a value`,
+		return nil, refuseValue(def, `separate their values by colons, and write \: and \\ for those characters in a value`,
 			"the key %q does not spell the key fields %s", key, strings.Join(def.KeyFields, ", "))
 	}
 	return parts, nil
@@ -108,7 +108,7 @@ func withKeyFields(def *space.Definition, key, fields []byte) ([]byte, error) {
 		v, ok := msgp.Field(fields, name)
 		if ok && msgp.KindOf(v) != msgp.Nil {
 			if !spells(def, name, v, parts[i]) {
-				return nil, refuse(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, name, excerpt(v))
+				return nil, refuseValue(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, name, excerpt(v))
 			}
 			continue
 		}
@@ -116,7 +116,7 @@ func withKeyFields(def *space.Definition, key, fields []byte) ([]byte, error) {
 			return nil, err
 		}
 		if fields, err = msgp.SetField(nil, fields, name, v); err != nil {
-			return nil, refuse(def, "", "field %s: %v", name, err)
+			return nil, refuseValue(def, "", "field %s: %v", name, err)
 		}
 	}
 	return fields, nil
@@ -135,7 +135,7 @@ func fromKeyPart(def *space.Definition, name string, part []byte) ([]byte, error
 	}
 	v, err := inDeclaredType(def, name, v)
 	if err == nil && !spells(def, name, v, part) {
-		err = refuse(def, "spell the key as its fields are stored", "the key has %q for its field %s, which is stored as %s", part, name, excerpt(v))
+		err = refuseValue(def, "spell the key as its fields are stored", "the key has %q for its field %s, which is stored as %s", part, name, excerpt(v))
 	}
 	return v, err
 }

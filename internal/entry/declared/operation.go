@@ -88,7 +88,7 @@ func convertAt(def *space.Definition, f space.Field, fields []byte, steps []stri
 	case errors.Is(err, msgp.ErrRange): // an array that is shorter
 		return fields, nil
 	case err != nil:
-		return nil, refuse(def, "write an object there", "field %s is declared, and what should hold it is no object", f.Path)
+		return nil, refuseValue(def, "write an object there", "field %s is declared, and what should hold it is no object", f.Path)
 	}
 	v, present := at.Value()
 	if !present || admits(f.Type, v) {
@@ -182,5 +182,14 @@ func fit(def *space.Definition, f space.Field, m *space.Mutation) (start []byte,
 }
 
 func refuse(def *space.Definition, hint, format string, args ...any) error {
+	return refusal(def, hint, format, args...)
+}
+
+// refuseValue is refuse for a key or a value that does not fit.
+func refuseValue(def *space.Definition, hint, format string, args ...any) error {
+	return private.Space.Unfit(refusal(def, hint, format, args...))
+}
+
+func refusal(def *space.Definition, hint, format string, args ...any) *space.Error {
 	return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("space %q: ", def.Name) + fmt.Sprintf(format, args...), Hint: hint}
 }

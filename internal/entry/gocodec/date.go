@@ -72,7 +72,7 @@ func marshaledDate(t time.Time) ([]byte, *fieldFailure) {
 	}
 	b := appendDate(nil, t)
 	if _, ok := parseDate(b); !ok {
-		return nil, invalid("store a date of the years 0 to 9999", "the year %d is out of range", t.Year())
+		return nil, invalid("store a date of the years 0 to 9999", "the year %d is out of range", t.Year()).ofValue()
 	}
 	return b, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const misfitHint = "correct the value, or use a Go type that holds it"
@@ -18,6 +19,7 @@ type fieldFailure struct {
 	code         space.Code
 	detail, hint string
 	path         []string // innermost step first
+	unfit        bool     // the value is at fault, and not its Go type
 }
 
 // in adds the step that leads to the failure from one level further out.
@@ -44,7 +46,19 @@ func (f *fieldFailure) err() error {
 		slices.Reverse(f.path)
 		detail = fmt.Sprintf("field %q: %s", strings.Join(f.path, "."), detail)
 	}
-	return &space.Error{Code: f.code, Detail: detail, Hint: f.hint}
+	err := &space.Error{Code: f.code, Detail: detail, Hint: f.hint}
+	if f.unfit {
+		return private.Space.Unfit(err)
+	}
+	return err
+}
+
+// ofValue blames the value for a failure, which may be nil.
+func (f *fieldFailure) ofValue() *fieldFailure {
+	if f != nil {
+		f.unfit = true
+	}
+	return f
 }
 
 func invalid(hint, format string, args ...any) *fieldFailure {
@@ -59,7 +73,9 @@ func unstorable(err error) *fieldFailure {
 	case errors.Is(err, msgp.ErrTooDeep):
 		return invalid("if the value contains itself, tag the field that points back `grid:\"-\"`", "%v", err)
 	}
-	return invalid("a field holds a value that cannot be stored", "%v", err)
+	failed := invalid("a field holds a value that cannot be stored", "%v", err)
+	failed.unfit = !errors.Is(err, msgp.ErrKey) && !errors.Is(err, errUnexported)
+	return failed
 }
 
 func (p *Plan) hiddenData() *fieldFailure {

@@ -253,7 +253,7 @@ func (p *Plan) marshaledExactly(v reflect.Value) ([]byte, *fieldFailure) {
 			}
 		}
 	}
-	return nil, invalid(hint, "the %s %.48s would not be read back as it is", p.goType, text)
+	return nil, invalid(hint, "the %s %.48s would not be read back as it is", p.goType, text).ofValue()
 }
 
 // marshaledDecimal converts the text of v to plain notation.
@@ -264,7 +264,7 @@ func (p *Plan) marshaledDecimal(v reflect.Value) ([]byte, *fieldFailure) {
 	}
 	n, err := decimal.Parse(text)
 	if err != nil {
-		return nil, invalid("store a number such as 12.50", "the %s %.48s is no decimal: %v", p.goType, text, err)
+		return nil, invalid("store a number such as 12.50", "the %s %.48s is no decimal: %v", p.goType, text, err).ofValue()
 	}
 	return n.AppendValue(nil), nil
 }

@@ -71,10 +71,10 @@ func (p *Plan) check(m *space.Mutation, a Argument) (failed *fieldFailure) {
 			return p.notNumber()
 		}
 		m.Arg, failed = p.convert(a)
-		return failed
+		return failed.ofValue()
 	case space.MutSet, space.MutDefault:
 		m.Arg, failed = p.convert(a)
-		return failed
+		return failed.ofValue()
 	}
 	switch {
 	case p.free():
@@ -94,7 +94,7 @@ func (p *Plan) check(m *space.Mutation, a Argument) (failed *fieldFailure) {
 		return p.unsuited("is not a slice")
 	}
 	element, failed := p.elem.convert(a)
-	switch {
+	switch failed = failed.ofValue(); {
 	case failed == nil:
 		m.Arg = element
 	case m.Code != space.MutRemove: // removing what does not fit can only repair the entry

@@ -41,6 +41,7 @@ type Function struct {
 // Failure is one error of a function.
 type Failure struct {
 	Error    string    `json:"error"`
+	Request  string    `json:"request,omitempty"`  // its id: see errcode.RequestID
 	Instance string    `json:"instance,omitempty"` // set in the sum of the instances
 	At       time.Time `json:"at"`                 // by the instance's clock
 }
@@ -75,7 +76,7 @@ func takeFunctions(instances []Instance) (sums []Function) {
 			s.Rate, s.ErrorRate, s.Times = s.Rate+f.Rate, s.ErrorRate+f.ErrorRate, s.Times.Plus(f.Times)
 			s.Cost = s.Cost.Plus(f.Cost)
 			if e := f.LastError; e != nil && (s.LastError == nil || e.At.After(s.LastError.At)) {
-				s.LastError = &Failure{Error: e.Error, Instance: instances[i].Name, At: e.At}
+				s.LastError = &Failure{Error: e.Error, Request: e.Request, Instance: instances[i].Name, At: e.At}
 			}
 			s.Partial = slices.Compact(slices.Sorted(slices.Values(append(s.Partial, f.Partial...))))
 		}

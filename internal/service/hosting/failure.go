@@ -34,8 +34,11 @@ func (t *Task) FailTransiently(err error) {
 	t.Log(Transient, "a function has met a transient error, and its caller is told to retry", "error", err)
 }
 
-func (t *Task) keepError(text string) {
-	t.lastError.Store(&dispatch.Failure{Error: fmt.Sprintf("%.*s", maxErrorChars, text), At: time.Now().UTC()})
+func (t *Task) keepError(text string) { t.keepErrorOf("", text) }
+
+// keepErrorOf sets the last error. request is the id of its request, or "".
+func (t *Task) keepErrorOf(request, text string) {
+	t.lastError.Store(&dispatch.Failure{Error: fmt.Sprintf("%.*s", maxErrorChars, text), Request: request, At: time.Now().UTC()})
 }
 
 // failureText returns the cause that a line of the log has among its attributes, or else its message.

@@ -16,6 +16,10 @@ import (
 // Host is the application code of one handle. The zero value has none. All methods may be
 // called concurrently.
 type Host struct {
+	// EncodeError returns the code and the message under which an error of a function travels, unless it is transient: see
+	// package errcode. The grid sets it when it opens.
+	EncodeError func(err error) (code, message string)
+
 	dispatcher *dispatch.Dispatcher
 	broker     pubsub.Broker
 	keyspace   pubsub.Keyspace

@@ -12,14 +12,18 @@ type Run struct {
 	RefuseWrites bool
 	// Scatter means that the run is a part of a scatter, whose searches are meant for one partition.
 	Scatter bool
+	Last    LastEntry
 }
 
 type runKey struct{}
 
 // Value implements context.Context.
 func (r *Run) Value(key any) any {
-	if key == (runKey{}) {
+	switch key {
+	case runKey{}:
 		return r
+	case lastEntryKey{}:
+		return &r.Last
 	}
 	return r.Context.Value(key)
 }

@@ -65,6 +65,8 @@ type Task struct {
 	took               meter.Histogram
 	running, abandoned atomic.Int64
 
+	failures, notes requestLog
+
 	lastError atomic.Pointer[dispatch.Failure]
 	partial   sync.Map // by the name of a space, the time.Time of the last query that saw only a part of it
 
@@ -150,6 +152,10 @@ func (t *Task) Log(r Result, message string, args ...any) {
 	if r == Failed || r == Panicked || r == TimedOut || r == Transient {
 		t.keepError(failureText(message, args))
 	}
+	t.logLimited(r, message, args...)
+}
+
+func (t *Task) logLimited(r Result, message string, args ...any) {
 	now, last := time.Now(), t.logged[r].Load()
 	if last != nil && now.Sub(*last) < logEvery || !t.logged[r].CompareAndSwap(last, &now) {
 		return

@@ -7,12 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 )
 
 // effect says what a request that got an error has changed.
@@ -24,13 +24,6 @@ const (
 	effectDone    effect = "done"
 )
 
-// The codes with which the grid refuses on a handler's behalf.
-const (
-	codePanic   = "panic"
-	codeTimeout = "timeout"
-	codePrefix  = "grid."
-)
-
 // problem is the response to a request that has not succeeded.
 type problem struct {
 	Refusal    string `json:"refusal"`
@@ -38,6 +31,7 @@ type problem struct {
 	Effect     effect `json:"effect"`
 	Field      string `json:"field,omitempty"`
 	Constraint string `json:"constraint,omitempty"`
+	Request    string `json:"request,omitempty"` // the id under which the log has the cause
 
 	status   int
 	cause    error // for the log
@@ -105,18 +99,13 @@ func failed(e effect, cause error) *problem {
 	return &problem{status: http.StatusInternalServerError, Refusal: "internal", Text: "the request has failed, and the server's log says why", Effect: e, cause: cause}
 }
 
-// ownCode reports whether a code is the grid's, whose text is not meant for visitors.
-func ownCode(code string) bool {
-	return code == codePanic || code == codeTimeout || strings.HasPrefix(code, codePrefix)
-}
-
 func (rt *Route) problemOfLogin(err error) *problem {
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
 	switch {
-	case refused && !ownCode(refusal.Code):
-		p := &problem{status: http.StatusUnauthorized, Refusal: cmp.Or(refusal.Code, "unauthorized"), Text: "the login was refused", Effect: effectNone}
-		if refusal.Code != "" {
-			p.Text = err.Error()
+	case refused && !errcode.IsOwn(refusal.Code), refused && errcode.NeedsLevel(refusal.Code):
+		p := &problem{status: http.StatusUnauthorized, Refusal: "unauthorized", Text: "the login was refused", Effect: effectNone}
+		if refusal.Code != "" && !errcode.IsOwn(refusal.Code) {
+			p.Refusal, p.Text = refusal.Code, err.Error()
 		}
 		return p
 	case rt.transient(err), errors.Is(err, grid.ErrIndeterminate):
@@ -140,12 +129,14 @@ func (rt *Route) problemOfCall(err error, request any, keyed bool) *problem {
 	switch {
 	case errors.Is(err, grid.ErrIndeterminate):
 		return indeterminate(keyed, err)
-	case interrupted, errors.Is(err, grid.ErrServiceInterrupted), refused && refusal.Code == codeTimeout:
+	case interrupted, errors.Is(err, grid.ErrServiceInterrupted), refused && refusal.Code == errcode.Timeout:
 		return unavailable(ran, err)
-	case refused && refusal.Code != "" && !ownCode(refusal.Code):
+	case refused && refusal.Code != "" && !errcode.IsOwn(refusal.Code):
 		return &problem{status: http.StatusUnprocessableEntity, Refusal: refusal.Code, Text: refusal.Message, Effect: ran}
-	case refused && refusal.Code == codePanic:
+	case refused && refusal.Code == errcode.Panic:
 		return failed(ran, err)
+	case errors.Is(err, errcode.ErrRefused):
+		return &problem{status: http.StatusUnprocessableEntity, Refusal: "refused", Text: "the request was refused", Effect: ran, cause: err}
 	case refused:
 		return cmp.Or(problemOfOutcome(err, ran), failed(ran, fmt.Errorf("%w (visitors see only the text of a processingunit.Refusal)", err)))
 	case rt.transient(err):
@@ -154,16 +145,19 @@ func (rt *Route) problemOfCall(err error, request any, keyed bool) *problem {
 	return problemOfRejection(err, request)
 }
 
-// problemOfOutcome returns nil unless err is one of outcomes.
+// problemOfOutcome returns nil unless err is one of outcomes, or about a value that does not fit.
 func problemOfOutcome(err error, e effect) *problem {
 	for _, o := range outcomes {
 		if errors.Is(err, o.err) {
-			p := &problem{status: o.status, Refusal: o.code, Text: o.text, Effect: e}
+			p := &problem{status: o.status, Refusal: o.code, Text: o.text, Effect: e, cause: err}
 			if broken, ok := errors.AsType[*grid.ConstraintError](err); ok {
 				p.Constraint = broken.Name
 			}
 			return p
 		}
+	}
+	if errcode.IsUnfit(err) {
+		return &problem{status: http.StatusUnprocessableEntity, Refusal: "invalid-value", Text: "a value is malformed, too large or too precise", Effect: e, cause: err}
 	}
 	return nil
 }

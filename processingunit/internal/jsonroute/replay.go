@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -38,5 +39,5 @@ func (rt *Route) Replay(w http.ResponseWriter, r *http.Request) bool {
 // isRecorded reports whether the error of a lookup is the outcome of an earlier call.
 func (rt *Route) isRecorded(err error) bool {
 	refusal, refused := errors.AsType[*grid.HandlerError](err)
-	return refused && refusal.Code != hosting.CodeUnrecorded && refusal.Code != codeTimeout && !rt.transient(err)
+	return refused && refusal.Code != hosting.CodeUnrecorded && refusal.Code != errcode.Timeout && !rt.transient(err)
 }

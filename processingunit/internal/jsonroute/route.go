@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -17,15 +18,17 @@ const responseBytes = 256
 
 // Config is the part of a route that does not depend on its types.
 type Config struct {
-	Pattern string   // of http.ServeMux, with a method
-	Origins []string // the other origins whose pages may call it
-	Strict  bool     // unknown fields are refused
+	Pattern string // of http.ServeMux, with a method
+	// Unit and Name are those of the function.
+	Unit, Name string
+	Origins    []string // the other origins whose pages may call it
+	Strict     bool     // unknown fields are refused
 	// Method says that the function is a transaction with a routing key, and not a service.
 	Method bool
 	// Transient reports whether an error of the grid is worth a retry.
 	Transient func(error) bool
-	// Report gets the cause of a response with a status of 500 or more, before it is written.
-	Report func(w http.ResponseWriter, cause error)
+	// Report gets the cause that a response hides, and the id that it has instead, before it is written.
+	Report func(w http.ResponseWriter, request string, cause error)
 }
 
 // Function is what a route calls.
@@ -61,7 +64,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 		if login != nil {
 			var err error
 			if user, err = login(r, &request); err != nil {
-				return nil, rt.problemOfLogin(err)
+				return nil, rt.identify(rt.problemOfLogin(err), &request)
 			}
 		}
 		id, p := rt.prepareCall(r, user, &request)
@@ -73,7 +76,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 		}
 		response, err := call(r.Context(), f, id, request)
 		if err != nil {
-			p := rt.problemOfCall(err, &request, id != "")
+			p := rt.identify(rt.problemOfCall(err, &request, id != ""), &request)
 			p.recorded = lookup && rt.isRecorded(err)
 			return nil, p
 		}
@@ -109,6 +112,20 @@ func call[Request, Response any](ctx context.Context, f Function[Request, Respon
 	return f.CallOnce(ctx, id, request)
 }
 
+// identify gives a problem the id of its request, if it hides a cause. One of overload needs none, and must stay cheap.
+func (rt *Route) identify(p *problem, request any) *problem {
+	if p.cause == nil || p.status == http.StatusServiceUnavailable {
+		return p
+	}
+	var key []byte
+	if rt.config.Method {
+		key, _ = gocodec.RoutingKey(request, grid.Key) // after an error no function has run, so any id will do
+	}
+	body, _ := grid.Marshal(request)
+	p.Request = errcode.RequestID(rt.config.Unit, rt.config.Name, key, body)
+	return p
+}
+
 // ServeHTTP serves a request that [Route.Admit] has let through, in this process or another.
 func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response, p := rt.run(w, r, false)
@@ -124,9 +141,10 @@ func (rt *Route) answer(w http.ResponseWriter, response any, p *problem) {
 			return
 		}
 		p = failed(effectDone, fmt.Errorf("the response has no JSON: %w", err))
+		p.Request = errcode.RequestID(rt.config.Unit, rt.config.Name, nil, []byte(err.Error()))
 	}
 	if p.cause != nil {
-		rt.config.Report(w, p.cause)
+		rt.config.Report(w, p.Request, p.cause)
 	}
 	writeProblem(w, p)
 }
@@ -137,6 +155,8 @@ func WriteError(w http.ResponseWriter, r *http.Request, status int, text string)
 	switch status {
 	case http.StatusServiceUnavailable:
 		p = unavailable(effectNone, nil)
+	case http.StatusInternalServerError:
+		p = failed(effectUnknown, nil)
 	case http.StatusBadGateway:
 		p = indeterminate(r.Header.Get(keyHeader) != "", nil)
 	}

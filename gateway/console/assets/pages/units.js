@@ -62,7 +62,7 @@ const Functions = ({ functions }) => functions?.length > 0 && html`
     ['Refused', (f) => count(f.refused), 'number dim'],
     ['Errors', (f) => count(f.errors), 'number dim'],
     ['Sagas undone', (f) => count(f.undone), 'number dim'],
-    ['Last error', ({ last_error: e }) => e && html`${e.error}<small>${moment(e.at)}, on ${e.instance}</small>`, 'prose'],
+    ['Last error', ({ last_error: e }) => e && html`${e.error}<small>${moment(e.at)}, on ${e.instance}${e.request ? `, request ${e.request}` : ''}</small>`, 'prose'],
   ]} />`;
 
 function Costs({ functions = [] }) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -163,8 +164,8 @@ func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool)
 // reads, then its error.
 func respondRefusal(ops []space.Op, refused *rpc.HandlerError) []space.Op {
 	ops = checks(ops)
-	if refused.Code != "" {
-		ops = append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Code)})
+	if code := rpc.SentCode(refused); code != "" {
+		ops = append(ops, space.Op{Code: space.OpRespond, Value: []byte(code)})
 	}
 	return append(ops, space.Op{Code: space.OpRespond, Value: []byte(refused.Message), Limit: rpc.Refused})
 }
@@ -285,5 +286,5 @@ func refusal(err error) error {
 		errors.As(err, &handler), errors.As(err, &refused):
 		return err
 	}
-	return &rpc.HandlerError{Message: err.Error()}
+	return rpc.ReceivedError(errcode.Failed, errcode.Escape(err.Error(), err))
 }

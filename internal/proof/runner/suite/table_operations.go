@@ -65,6 +65,11 @@ func applications() []Suite {
 			steps: runs(proof("./internal/proof/outside", "^TestPythonClient$", "-count=1 -timeout 20m -python")),
 		},
 		{
+			Name: "released-errors", About: "callers and members of 0.7.0 and of this version recognize each other's errors",
+			Kind: Long, Cores: Computes, Usual: 2 * minute,
+			steps: runs(proof("./internal/proof/released", "^TestErrorsAcrossReleases$", "-count=1 -timeout 20m -errors.release=a44dc660")),
+		},
+		{
 			Name: "live-bench", About: "10,000 subscribers of a live route, beside those of the HTTP port",
 			Kind: Benchmark, Quiet: true, Usual: 3 * minute,
 			steps: runs(proof(chaos+"pages", "^TestSubscribers$", "-count=1 -timeout 30m -subscribers 10000")),
