@@ -3,6 +3,7 @@ package grid
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 
@@ -139,7 +140,8 @@ func (h *hostedHandler) permit(ctx context.Context, who *access.Who, result *wor
 
 // reportDeclined warns once if workers cannot run a method for lack of a right. It would otherwise not scale in silence.
 func (h *hostedHandler) reportDeclined(err error) {
-	if access.Refused(err) {
+	// A worker is told only of the spaces for which its user has a rule. On a member, ErrNoSpace passes by itself.
+	if access.Refused(err) || errors.Is(err, ErrNoSpace) && h.g.node == nil && h.g.secured() {
 		h.task.WarnOnce(hosting.Topic{Space: "\x00workers"}, "a worker lacks a right that a method needs, so members run such calls", "err", err,
 			"hint", "declare it with Unit.Needs, and grant the rules of --print-rules to the workers' user")
 	}

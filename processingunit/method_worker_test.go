@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -318,4 +320,33 @@ func TestAWorkerKeepsToItsRules(t *testing.T) {
 			t.Errorf("no warning in:\n%s", &log.text)
 		}
 	}, log.option())
+}
+
+// A worker does not even see a space that its unit has not declared. It says once why it leaves those calls to the member.
+func TestAWorkerWarnsOfAnUndeclaredSpace(t *testing.T) {
+	runSecured(t, 1, func(t *testing.T, c *gridtest.Cluster, login func(user, rules string) *grid.Grid) {
+		var s workerShop
+		var log warningLog
+		ctx, m := t.Context(), c.Member(0)
+		must(counters(t, m, "undeclared").Write(ctx, counter{Name: "a"}))
+		c.Deploy(func() *processingunit.Unit { return s.unit(false) })
+		worker := s.unit(true)
+		g := login("worker", strings.Join(must(worker.WorkerRules()), " "))
+		engine.Host(g).SetLogger(slog.New(slog.NewTextHandler(&log, nil)))
+		must(0, worker.DeployWorkers(ctx, g))
+		time.Sleep(time.Second)
+		s.sell(t, m, "warm")
+		s.hook.Store(new(func(tx *grid.Tx, r cart, _ bool) error {
+			if r.Order == "" {
+				return nil
+			}
+			return errorOf(tx.Read("undeclared", []byte("a")))
+		}))
+		for range 2 {
+			must(0, s.callOnWorker(t, m, func(int) error { return errorOf(addOne.Call(ctx, m, cart{First: "a", Order: "read"})) }))
+		}
+		if log.count("lacks a right", "handler=add", "undeclared") != 1 {
+			t.Errorf("want one warning in:\n%s", &log.text)
+		}
+	})
 }
