@@ -26,9 +26,11 @@ import (
 //	}
 //
 // Callers in other languages may leave the key out, and the member then takes it from that field. The HTTP port
-// describes both types in /openapi.json.
+// describes both types in /openapi.json, and [Unit.OpenAPI] does so for its routes.
 type Method[Request, Response any] struct {
 	Unit, Name string
+	// Refusals are those that its handler returns. They are optional, and only describe it to other languages.
+	Refusals RefusalSet
 }
 
 // inHandler marks the context of a method's handler.
@@ -80,7 +82,7 @@ func (m Method[Request, Response]) handle(u *Unit, serve func(context.Context, *
 	}, across}
 	u.add("handler", m.Name, func() {
 		u.handlers[m.Name] = methodHandler[Request, Response]{h}
-		u.signatures = append(u.signatures, methodSignature[Request, Response](u, m.Name))
+		u.signatures = append(u.signatures, methodSignature[Request, Response](u, m.Name).refusing(m.Refusals))
 	})
 }
 

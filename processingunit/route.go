@@ -38,14 +38,14 @@ import (
 // Writes from the pages of other origins get 403: see [Unit.AllowOrigins]. Route panics as Unit.HTTP does, and if the
 // pattern has no method, or a wildcard that names no field.
 func (m Method[Request, Response]) Route(u *Unit, pattern string, login func(r *http.Request, request *Request) (user string, err error)) {
-	rt, err := jsonroute.New(u.routeConfig(pattern, m.Unit, m.Name, true), m.From(u), login)
+	rt, err := jsonroute.New(u.routeConfig(pattern, m.Unit, m.Name, m.Refusals, true), m.From(u), login)
 	u.addTypedRoute(pattern, rt, err)
 }
 
 // Route serves the service to browsers, as [Method.Route] does a method. A service is not deduplicated: the
 // Idempotency-Key only determines its [RequestID]. An error of its handler has the effect "unknown", since nothing is undone.
 func (s Service[Request, Response]) Route(u *Unit, pattern string, login func(r *http.Request, request *Request) (user string, err error)) {
-	rt, err := jsonroute.New(u.routeConfig(pattern, s.Unit, s.Name, false), s.From(u), login)
+	rt, err := jsonroute.New(u.routeConfig(pattern, s.Unit, s.Name, s.Refusals, false), s.From(u), login)
 	u.addTypedRoute(pattern, rt, err)
 }
 
@@ -64,11 +64,12 @@ func (u *Unit) AllowOrigins(origins ...string) {
 	})
 }
 
-func (u *Unit) routeConfig(pattern, unit, name string, method bool) jsonroute.Config {
+func (u *Unit) routeConfig(pattern, unit, name string, refusals RefusalSet, method bool) jsonroute.Config {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return jsonroute.Config{
 		Pattern: pattern, Unit: unit, Name: name, Origins: u.origins, Strict: u.config.RefuseUnknownFields, Method: method, Report: noteCause,
+		Refusals: splitCodes(refusals.ofFunction), LoginRefusals: splitCodes(refusals.ofLogin),
 		Transient: func(err error) bool { return engine.Host(u.Grid()).Dispatcher().TransientCode(err) != "" },
 	}
 }

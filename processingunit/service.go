@@ -25,6 +25,8 @@ type Service[Request, Response any] struct {
 	// Idempotent says that running a call twice does no harm. A call whose instance fails is then retried
 	// on another. Otherwise a call runs at most once, and its caller gets grid.ErrIndeterminate.
 	Idempotent bool
+	// Refusals are those that its handler returns. They are optional, and only describe it to other languages.
+	Refusals RefusalSet
 }
 
 // Handle adds the service's handler to its unit. It panics if u's name is not s.Unit.
@@ -52,7 +54,7 @@ func (s Service[Request, Response]) Handle(u *Unit, serve func(ctx context.Conte
 	}
 	u.add("handler", s.Name, func() {
 		u.instance.services = append(u.instance.services, service{s.Name, s.Idempotent, code})
-		u.signatures = append(u.signatures, signatureOf[Request, Response](s.Name, catalog.Service))
+		u.signatures = append(u.signatures, signatureOf[Request, Response](s.Name, catalog.Service).refusing(s.Refusals))
 	})
 }
 

@@ -20,6 +20,12 @@ type signature struct {
 	kind              catalog.Kind
 	request, response reflect.Type
 	key               keyFunc // nil unless it is a Method
+	refusals          RefusalSet
+}
+
+func (s signature) refusing(refusals RefusalSet) signature {
+	s.refusals = refusals
+	return s
 }
 
 func signatureOf[Request, Response any](name string, kind catalog.Kind) signature {
@@ -73,6 +79,7 @@ func (u *Unit) describe(handles bool) (handlers func() []catalog.Handler, keys m
 			if s.key != nil {
 				h.KeyField = gocodec.RoutingName(s.request, grid.Key)
 			}
+			h.Refusals = s.refusals.portCodes()
 			h.Request = gocodec.RequestSchema(s.request, h.KeyField)
 			all = append(all, h)
 		}

@@ -130,6 +130,7 @@ type Unit struct {
 		running   sync.WaitGroup
 		views     []openView
 		hosted    *dispatch.Hosted
+		document  []byte // see OpenAPI
 	}
 }
 

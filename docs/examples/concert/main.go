@@ -22,6 +22,8 @@ func newUnit() *processingunit.Unit {
 	addSale(u, t)
 	countRows.Handle(u, t.count)
 	countRows.Route(u, "GET /{$}", nil) // it has no login: add yours before a route shows any rows
+	// This describes the typed routes to anyone, so that other languages can generate clients.
+	u.HTTP("GET /openapi.json", u.OpenAPI())
 	return u
 }
 

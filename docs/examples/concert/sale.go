@@ -8,9 +8,15 @@ import (
 )
 
 var (
-	holdSeat   = processingunit.Method[hold, Order]{Unit: unitName, Name: "hold"}
+	errLogIn = processingunit.Refusal("log-in")
+
+	holdSeat = processingunit.Method[hold, Order]{
+		Unit: unitName, Name: "hold", Refusals: processingunit.Refusals(grid.ErrDuplicate, grid.ErrNotFound).WithLogin(errLogIn),
+	}
 	expireHold = processingunit.Method[Order, bool]{Unit: unitName, Name: "expire"}
-	payOrder   = processingunit.Method[payment, Order]{Unit: unitName, Name: "pay"}
+	payOrder   = processingunit.Method[payment, Order]{
+		Unit: unitName, Name: "pay", Refusals: processingunit.Refusals(grid.ErrUnmet, grid.ErrNotFound).WithLogin(errLogIn),
+	}
 )
 
 type sale struct {

@@ -24,9 +24,16 @@ func RequestSchema(t reflect.Type, required string) schema.Schema {
 // infinite floats and dates, and strings that are not UTF-8.
 func ResponseSchema(t reflect.Type) schema.Schema { return (&describer{written: true}).describe(t) }
 
+// PlainSchema describes what [AppendPlainJSON] writes for a type, or else the simplest form that [UnmarshalPlainJSON] reads. No
+// field of the latter is required.
+func PlainSchema(t reflect.Type, written bool) schema.Schema {
+	return (&describer{written: written, plain: true}).describe(t)
+}
+
 // describer walks the plans of one type, in the direction in which they are written or read.
 type describer struct {
 	written bool
+	plain   bool // the JSON is that of typed routes, and not of the ports
 	structs []schema.StructType
 	seen    []reflect.Type // of structs
 	open    []*Plan        // the containers around the current plan, up to the nearest struct
@@ -43,6 +50,9 @@ var scalarKinds = map[valueKind]schema.Kind{
 }
 
 func (d *describer) typeOf(p *Plan) schema.Type {
+	if t, differs := d.plainTypeOf(p); differs {
+		return t
+	}
 	switch {
 	case p.form != Default:
 		return d.typeOfForm(p)
@@ -56,6 +66,45 @@ func (d *describer) typeOf(p *Plan) schema.Type {
 		return schema.Type{Kind: schema.TimeText}
 	}
 	return schema.Type{Kind: scalarKinds[p.kind], Nullable: d.written && p.kind == kindBytes}
+}
+
+// plainTypeOf describes the types whose plain JSON is not that of the ports.
+func (d *describer) plainTypeOf(p *Plan) (t schema.Type, differs bool) {
+	switch {
+	case !d.plain, p.form != Default && p.form != Number:
+		return t, false
+	case p.form == Number:
+		t = schema.Type{Kind: schema.WideNumber, Nullable: p.zeroIsNull || d.written && p.mayBeNil()}
+	case p.sqlNull():
+		t = d.typeOf(p.listed[0].plan)
+		t.Nullable = true
+	case p.shownAsText():
+		if t = (schema.Type{Kind: schema.String, Nullable: p.zeroIsNull || d.written && p.mayBeNil()}); p.numeric {
+			t.Kind = schema.Decimal
+		}
+	case p.writes == byBinary, p.structural() && (p.kind == kindBytes || p.kind == kindByteArray):
+		t = schema.Type{Kind: schema.Base64, Nullable: d.written && (p.writes == byBinary || p.kind == kindBytes)}
+	case !p.structural():
+	case p.kind == kindTime:
+		t.Kind = schema.TimeText
+	case p.kind == kindFloat:
+		t.Kind = schema.WideNumber
+	case p.kind == kindInt, p.kind == kindUint:
+		t.Kind = plainIntKind(p)
+	default:
+		return t, false
+	}
+	return t, true
+}
+
+func plainIntKind(p *Plan) schema.Kind {
+	switch bits := p.goType.Bits(); {
+	case bits > 32:
+		return schema.WideInt
+	case bits == 32 && p.kind == kindUint:
+		return schema.Int
+	}
+	return schema.Int32
 }
 
 var formKinds = map[Form]schema.Kind{Text: schema.String, Number: schema.Number, Decimal: schema.Decimal, Date: schema.Date}
@@ -87,7 +136,7 @@ func (d *describer) typeOfMarshaled(p *Plan) schema.Type {
 }
 
 func (d *describer) typeOfContainer(p *Plan) schema.Type {
-	if slices.Contains(d.open, p) || p.kind == kindMap && d.typeOf(p.key).Kind != schema.String {
+	if slices.Contains(d.open, p) || p.kind == kindMap && !d.plain && d.typeOf(p.key).Kind != schema.String {
 		return schema.Type{} // it contains itself, or its JSON is a list of pairs
 	}
 	d.open = append(d.open, p)

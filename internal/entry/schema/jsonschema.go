@@ -1,6 +1,9 @@
 package schema
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"slices"
+)
 
 // JSON is a JSON Schema of the draft 2020-12, as OpenAPI 3.1 uses it. The zero value allows anything.
 type JSON struct {
@@ -8,6 +11,9 @@ type JSON struct {
 	AnyOf       []*JSON    `json:"anyOf,omitempty"`
 	Type        string     `json:"type,omitempty"`
 	Format      string     `json:"format,omitempty"`
+	Pattern     string     `json:"pattern,omitempty"`
+	Const       string     `json:"const,omitempty"`
+	Enum        []string   `json:"enum,omitempty"`
 	Description string     `json:"description,omitempty"`
 	Items       *JSON      `json:"items,omitempty"`
 	Properties  Properties `json:"properties,omitempty"`
@@ -51,6 +57,9 @@ type Refs struct {
 var scalars = map[Kind]JSON{
 	Bool: {Type: "boolean"}, Int: {Type: "integer", Format: "int64"}, Number: {Type: "number", Format: "double"}, String: {Type: "string"},
 	Decimal: {Type: "string", Format: "decimal"}, Date: {Type: "string", Format: "date"}, TimeText: {Type: "string", Format: "date-time"},
+	Int32: {Type: "integer", Format: "int32"}, Base64: {Type: "string", Format: "byte"},
+	WideInt:    {AnyOf: []*JSON{{Type: "integer", Format: "int64"}, {Type: "string", Pattern: "^-?[0-9]+$"}}},
+	WideNumber: {AnyOf: []*JSON{{Type: "number", Format: "double"}, {Type: "string", Pattern: "^-?([0-9]+|Infinity)$"}}},
 }
 
 // JSON returns the schema of a type.
@@ -70,6 +79,9 @@ func (t *Type) JSON(refs *Refs) *JSON {
 		s.Ref = refs.Structs[t.Struct]
 	default:
 		return &s
+	}
+	if t.Nullable && s.AnyOf != nil {
+		return &JSON{AnyOf: append(slices.Clip(s.AnyOf), &JSON{Type: "null"})}
 	}
 	if t.Nullable {
 		return &JSON{AnyOf: []*JSON{&s, {Type: "null"}}}

@@ -24,6 +24,12 @@ const (
 	List     Kind = "list"
 	Map      Kind = "map" // an object with any names
 	Struct   Kind = "struct"
+
+	// These occur only in the plain JSON of typed routes.
+	Int32      Kind = "int32"
+	WideInt    Kind = "wide-int"    // an integer, or beyond 2^53 a string
+	WideNumber Kind = "wide-number" // a number, or a string if it is infinite or an integer beyond 2^53
+	Base64     Kind = "base64"
 )
 
 // Schema describes one type. Its structs are listed apart from their uses, so they may be recursive.

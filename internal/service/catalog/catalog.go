@@ -32,6 +32,8 @@ type Handler struct {
 	Strict   bool          `json:"strict,omitempty"`
 	Request  schema.Schema `json:"request"`
 	Response schema.Schema `json:"response"`
+	// Refusals are the codes that it declares, as the HTTP port gives them.
+	Refusals []string `json:"refusals,omitempty"`
 }
 
 // Catalog has the handlers of each unit, sorted by name.

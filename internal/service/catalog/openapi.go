@@ -62,11 +62,18 @@ func (o *Operations) add(unit string, h *Handler) {
 		call.Properties, call.Required = slices.Insert(call.Properties, 0, key), append(call.Required, key.Name)
 	}
 	reply := schema.Wrap("response", o.defineAll(name+"Response", &h.Response, false))
+	about := object{"unit": unit, "handler": h.Name, "kind": h.Kind}
+	if len(h.Refusals) > 0 {
+		about["refusals"] = h.Refusals
+		o.define(name+"Refusal", &schema.JSON{
+			Type: "string", Enum: h.Refusals, Description: fmt.Sprintf("What %s of unit %s declares as the member refusal of a problem.", h.Name, unit),
+		})
+	}
 	o.Paths["/v1/units/"+url.PathEscape(unit)+"/"+url.PathEscape(h.Name)] = Path{object{
 		"operationId": "call" + name,
 		"tags":        []string{unit},
 		"summary":     fmt.Sprintf(cmp.Or(summaries[h.Kind], "Call %s of unit %s."), h.Name, unit),
-		"x-spacegrid": object{"unit": unit, "handler": h.Name, "kind": h.Kind},
+		"x-spacegrid": about,
 		"parameters": []object{
 			{
 				"name": "Idempotency-Key", "in": "header", "schema": &schema.JSON{Type: "string"},

@@ -41,9 +41,9 @@ type Function struct {
 // Failure is one error of a function.
 type Failure struct {
 	Error    string    `json:"error"`
-	Request  string    `json:"request,omitempty"`  // its id: see errcode.RequestID
 	Instance string    `json:"instance,omitempty"` // set in the sum of the instances
 	At       time.Time `json:"at"`                 // by the instance's clock
+	Request  string    `json:"request,omitempty"`  // its id: see errcode.RequestID
 }
 
 // Functions returns the functions of the units in this process and in its workers, by unit. A function that

@@ -93,6 +93,9 @@ func IsOwn(code string) bool {
 	return code == Panic || code == Timeout || strings.HasPrefix(code, Prefix)
 }
 
+// WithoutPrefix returns a code as typed routes give it.
+func WithoutPrefix(code string) string { return strings.TrimPrefix(code, Prefix) }
+
 // NeedsLevel reports whether a code must be left out below Level. An earlier release would show it as an application's.
 func NeedsLevel(code string) bool {
 	return code == Refused || code == Failed || code == Unfit || slices.ContainsFunc(outcomes, func(o outcome) bool { return o.code == code })

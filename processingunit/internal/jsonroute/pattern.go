@@ -12,7 +12,9 @@ var errNoMethod = errors.New(`the pattern needs a method, as in "POST /orders"`)
 
 // pattern is what a route needs to know of a pattern of http.ServeMux, which checks the rest.
 type pattern struct {
-	wildcards []string
+	// method and path are as OpenAPI writes them, without the host.
+	method, path string
+	wildcards    []string
 	// preflight matches OPTIONS on the same paths. Its wildcards are numbered, so that the routes of one path share it.
 	preflight string
 }
@@ -22,8 +24,8 @@ func parsePattern(text string) (pattern, error) {
 	if len(words) < 2 || strings.Contains(words[0], "/") {
 		return pattern{}, errNoMethod
 	}
-	var p pattern
 	segments := strings.Split(strings.TrimLeft(strings.TrimPrefix(text, words[0]), " \t"), "/")
+	p := pattern{method: words[0], path: "/" + strings.NewReplacer("{$}", "", "...}", "}").Replace(strings.Join(segments[1:], "/"))}
 	for i, segment := range segments {
 		if !strings.HasPrefix(segment, "{") || segment == "{$}" {
 			continue

@@ -33,9 +33,10 @@ type problem struct {
 	Constraint string `json:"constraint,omitempty"`
 	Request    string `json:"request,omitempty"` // the id under which the log has the cause
 
-	status   int
-	cause    error // for the log
-	recorded bool  // it is the outcome that a lookup has found
+	status        int
+	cause         error // for the log
+	ofApplication bool  // its code is that of a Refusal
+	recorded      bool  // it is the outcome that a lookup has found
 }
 
 // outcomes are the errors of the grid that functions return on purpose. Their own texts quote keys and values, which
@@ -105,7 +106,7 @@ func (rt *Route) problemOfLogin(err error) *problem {
 	case refused && !errcode.IsOwn(refusal.Code), refused && errcode.NeedsLevel(refusal.Code):
 		p := &problem{status: http.StatusUnauthorized, Refusal: "unauthorized", Text: "the login was refused", Effect: effectNone}
 		if refusal.Code != "" && !errcode.IsOwn(refusal.Code) {
-			p.Refusal, p.Text = refusal.Code, err.Error()
+			p.Refusal, p.Text, p.ofApplication = refusal.Code, err.Error(), true
 		}
 		return p
 	case rt.transient(err), errors.Is(err, grid.ErrIndeterminate):
@@ -132,7 +133,7 @@ func (rt *Route) problemOfCall(err error, request any, keyed bool) *problem {
 	case interrupted, errors.Is(err, grid.ErrServiceInterrupted), refused && refusal.Code == errcode.Timeout:
 		return unavailable(ran, err)
 	case refused && refusal.Code != "" && !errcode.IsOwn(refusal.Code):
-		return &problem{status: http.StatusUnprocessableEntity, Refusal: refusal.Code, Text: refusal.Message, Effect: ran}
+		return &problem{status: http.StatusUnprocessableEntity, Refusal: refusal.Code, Text: refusal.Message, Effect: ran, ofApplication: true}
 	case refused && refusal.Code == errcode.Panic:
 		return failed(ran, err)
 	case errors.Is(err, errcode.ErrRefused):

@@ -25,6 +25,8 @@ type Config struct {
 	Strict     bool     // unknown fields are refused
 	// Method says that the function is a transaction with a routing key, and not a service.
 	Method bool
+	// Refusals are the codes that the function declares, and LoginRefusals those of its logins. Either is nil if none are declared.
+	Refusals, LoginRefusals []string
 	// Transient reports whether an error of the grid is worth a retry.
 	Transient func(error) bool
 	// Report gets the cause that a response hides, and the id that it has instead, before it is written.
@@ -43,7 +45,9 @@ type Route struct {
 	pattern pattern
 	origins *originPolicy
 	// keyField is the stored name of a method's routing key.
-	keyField string
+	keyField          string
+	request, response reflect.Type
+	hasLogin          bool
 	// run serves a request up to the function's response. With lookup, it only asks for a recorded one.
 	run func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem)
 }
@@ -55,6 +59,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 	if err != nil {
 		return nil, err
 	}
+	rt.response, rt.hasLogin = reflect.TypeFor[Response](), login != nil
 	rt.run = func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem) {
 		var request Request
 		if p := rt.decode(w, r, &request); p != nil {
@@ -86,7 +91,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 }
 
 func newRoute(c Config, request reflect.Type) (_ *Route, err error) {
-	rt := &Route{config: c}
+	rt := &Route{config: c, request: request}
 	if rt.pattern, err = parsePattern(c.Pattern); err != nil {
 		return nil, err
 	}
@@ -129,6 +134,9 @@ func (rt *Route) identify(p *problem, request any) *problem {
 // ServeHTTP serves a request that [Route.Admit] has let through, in this process or another.
 func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response, p := rt.run(w, r, false)
+	if p != nil && p.ofApplication {
+		rt.checkDeclared(r.Context(), p)
+	}
 	rt.answer(w, response, p)
 }
 

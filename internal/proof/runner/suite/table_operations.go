@@ -57,12 +57,17 @@ func applications() []Suite {
 		{
 			Name: "outside", About: "install from git, the archive and npm into empty directories, and follow the tutorial and the guide",
 			Kind: Long, Needs: []Need{node, postgres}, Cores: Computes, Usual: 9 * minute,
-			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient")),
+			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient", "TestGeneratedClientsBuyASeat")),
 		},
 		{
 			Name: "openapi-python", About: "call a method through a Python client that is generated from `/openapi.json`",
 			Kind: Long, Needs: []Need{python}, Cores: OneCore, Usual: minute,
 			steps: runs(proof("./internal/proof/outside", "^TestPythonClient$", "-count=1 -timeout 20m -python")),
+		},
+		{
+			Name: "openapi-sale", About: "buy seats of the guide's sale through generated Python and TypeScript clients",
+			Kind: Long, Needs: []Need{python, node, postgres}, Cores: OneCore, Usual: 2 * minute,
+			steps: runs(proof("./internal/proof/outside", "^TestGeneratedClientsBuyASeat$", "-count=1 -timeout 20m -clients")),
 		},
 		{
 			Name: "released-errors", About: "callers and members of 0.7.0 and of this version recognize each other's errors",

@@ -21,6 +21,8 @@ func newUnit() *processingunit.Unit {
 	t := declareTables(u)
 	countRows.Handle(u, t.count)
 	countRows.Route(u, "GET /{$}", nil) // it has no login: add yours before a route shows any rows
+	// This describes the typed routes to anyone, so that other languages can generate clients.
+	u.HTTP("GET /openapi.json", u.OpenAPI())
 	return u
 }
 

@@ -54,8 +54,10 @@ type Shipment struct {
 }
 
 var (
-	placeOrder = processingunit.Method[Purchase, Order]{Unit: unitName, Name: "order"}
-	packOrder  = processingunit.Method[Shipment, Order]{Unit: unitName, Name: "pack"}
+	placeOrder = processingunit.Method[Purchase, Order]{
+		Unit: unitName, Name: "order", Refusals: processingunit.Refusals(errNoProduct, errBadCount, errDuplicate),
+	}
+	packOrder = processingunit.Method[Shipment, Order]{Unit: unitName, Name: "pack"}
 
 	errNoProduct = processingunit.Refusal("no-product")
 	errBadCount  = processingunit.Refusal("bad-count")

@@ -22,6 +22,8 @@ func (s *shop) addRoutes(u *processingunit.Unit) {
 		p.Ticket = s.room.Ticket(r)
 		return "", nil
 	})
+	// This describes the typed routes to anyone, so that other languages can generate clients.
+	u.HTTP("GET /openapi.json", u.OpenAPI())
 	// The page follows the orders over a WebSocket. This function decides what a visitor may see.
 	u.HTTP("GET /live/", processingunit.Live(u, s.orders, func(*http.Request) (processingunit.Selection, error) {
 		return processingunit.Selection{Fields: []string{"sku", "count", "total", "status", "placed"}}, nil
