@@ -73,8 +73,8 @@ func sinkAway(v *View, s *Sink) Alarm {
 		name += ", hosted by " + s.Host + ","
 	}
 	return Alarm{
-		Says: fmt.Sprintf("Sink %s is failing on %s: %s. It is behind by %s; %s.",
-			name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means),
+		Says: fmt.Sprintf("Sink %s is failing on %s: %s. It is behind by %s; %s.%s",
+			name, list(s.alarms["away"]), cmp.Or(s.Trouble, "it does not answer"), some(s.BacklogChanges, "change"), means, v.effectsOnReader(s)),
 		Do:      "Bring it back; delivery is retried automatically. Then wait until it has caught up:",
 		Command: v.command("pump flush " + shellWord(s.Name)),
 	}

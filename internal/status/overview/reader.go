@@ -198,6 +198,8 @@ func eachReader(find func(*View, *Reader) Alarm) func(*View, func(Alarm)) {
 func readerWaiting(v *View, r *Reader) Alarm {
 	a := Alarm{after: readerPatience, Do: "Fix the cause; the reader is retried automatically. Then wait until it has caught up:", Command: v.command("reader wait " + shellWord(r.Name))}
 	switch {
+	case v.sinkFails(r) && r.State != ReaderPaused && r.Host != "":
+		return Alarm{} // the sink's alarm tells of them
 	case r.Trouble != "":
 		a.Says = fmt.Sprintf("Reader %s is waiting: %s. Its spaces may be incomplete or out of date.", r.Name, r.Trouble)
 	case r.State == ReaderPaused:
@@ -231,7 +233,7 @@ func readerBehind(v *View, r *Reader) Alarm {
 func readerRefused(v *View, r *Reader) Alarm {
 	switch {
 	case r.DeadLetters > 0:
-	case len(r.Differences) > 0:
+	case len(r.Differences) > 0 && r.Trouble == "" && !v.sinkFails(r): // otherwise another alarm has the cause
 		return Alarm{
 			after: readerPatience,
 			Says:  fmt.Sprintf("Reader %s cannot keep its entries equal to their rows: %s.", r.Name, strings.Join(r.Differences, "; ")),
