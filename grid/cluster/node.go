@@ -111,6 +111,7 @@ func newNode(cfg NodeConfig) *localNode {
 	n.changeBacklog = changeBacklog{
 		member: n.Member, cfg: &n.cfg, state: n.Cluster.State, listLogs: n.changelogs, listBacklogs: n.sinkBacklogs,
 		spillDue: make(chan struct{}, 1), memoryLevel: func() budget.Level { return n.monitor.Limits.Read().Memory },
+		measureDisk: func() (budget.Disk, bool) { return n.capacity.MeasureDisk() },
 	}
 	n.security = memberSecurity{member: n.Member, cfg: &n.cfg, users: userRegistry{
 		member: n.Member, replicaOf: n.replicaOf, decide: n.decideUnlessSealed, syncGate: func() { n.security.gate.Sync() },

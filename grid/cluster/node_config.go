@@ -94,7 +94,7 @@ type NodeConfig struct {
 	BacklogBytes int64
 	HoldBackWait time.Duration
 	// SpillBytes limits the bytes of that backlog that may spill to Dir. The rest stays in memory.
-	// Zero means spill.DefaultBytes, as long as a tenth of the disk is free. A negative value
+	// Zero means spill.DefaultBytes. Spilling also stops before the disk gets short. A negative value
 	// disables spilling.
 	SpillBytes int64
 

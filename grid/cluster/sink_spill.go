@@ -39,6 +39,7 @@ type changeBacklog struct {
 	// listBacklogs lists those among them that are the backlogs of single sinks.
 	listBacklogs func() (logs []*space.Changelog, memory int64)
 	memoryLevel  func() budget.Level // of this member, as last measured
+	measureDisk  func() (disk budget.Disk, known bool)
 
 	backlog atomic.Int64  // estimated bytes of memory used by all changelogs
 	spill   *spill.Folder // nil if changes stay in memory
@@ -105,12 +106,23 @@ func (b *changeBacklog) spillLogs() {
 		if backlogs, held := b.listBacklogs(); held >= over {
 			logs, excess = backlogs, float64(over)/float64(held)
 		}
-		err := b.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
+		err := spill.ErrFull
+		if b.diskHolds(over) {
+			err = b.spillEach(logs, func(log *space.Changelog) int64 { return int64(excess * float64(log.Memory())) })
+		}
 		if err != nil && !full {
 			b.member.Log.Warn("changes that wait for sinks stay in memory", "bytes", memory, "on_disk", b.spill.Bytes(), "err", err)
 		}
 		full = err != nil
 	}
+}
+
+// diskHolds reports whether so many bytes more may spill. What does not spill causes backpressure on the spaces of the sink,
+// whereas a full disk would refuse the writes to all spaces. The backlog can still fill its memory after the last spill, so
+// that counts too. A member whose memory is critical needs the memory more urgently than the disk.
+func (b *changeBacklog) diskHolds(bytes int64) bool {
+	disk, known := b.measureDisk()
+	return !known || b.memoryLevel() >= budget.Critical || disk.HoldsBacklog(b.spill.Bytes()+bytes+b.backlogLimit())
 }
 
 // spillEach moves the oldest bytes(log) bytes of each changelog to disk. They share one file,

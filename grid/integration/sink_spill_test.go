@@ -1,9 +1,12 @@
 package integration_test
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -107,6 +110,72 @@ func TestBacklogOnDisk(t *testing.T) {
 	if left != 0 {
 		t.Errorf("%d files are left on disk", left)
 	}
+}
+
+// smallDisk is the real file system, but reports a size of its own, of which the files in dir take their part.
+type smallDisk struct {
+	vfs.FS
+	dir    string
+	size   uint64
+	opened *atomic.Bool // until then there is much free space, because a new store refuses a disk this small
+}
+
+func (d smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	if !d.opened.Load() {
+		return vfs.DiskUsage{AvailBytes: 1 << 40, TotalBytes: d.size}, nil
+	}
+	var used uint64
+	err := filepath.WalkDir(d.dir, func(_ string, file fs.DirEntry, _ error) error {
+		if file == nil {
+			return nil // it has just been removed
+		}
+		if info, err := file.Info(); err == nil && !file.IsDir() {
+			used += uint64(info.Size())
+		}
+		return nil
+	})
+	return vfs.DiskUsage{AvailBytes: d.size - min(used, d.size), TotalBytes: d.size, UsedBytes: used}, err
+}
+
+// With default settings, an outage of a sink on a small disk ends in backpressure on the sink's spaces. The disk keeps room
+// for the other spaces, also after further snapshots of the whole backlog.
+func TestBacklogFollowsTheDisk(t *testing.T) {
+	const diskSize, size = 128 << 20, 32 << 10
+	db, dir := newJournal(), t.TempDir()
+	disk := smallDisk{vfs.Default, dir, diskSize, new(atomic.Bool)}
+	g, err := grid.Open(t.Context(), grid.Config{
+		Name: "m1", Dir: dir, Partitions: 4, Sinks: map[string]grid.SinkKind{"journal": kind(db)}, OnFatal: func(err error) { t.Error(err) },
+		Tune: func(n *cluster.NodeConfig) { n.Logs.FS, n.Snapshots.FS, n.HoldBackWait = disk, disk, time.Second },
+	})
+	must(t, err)
+	defer func() { must(t, g.Close()) }()
+	disk.opened.Store(true)
+	lines, other := openLines(t, g, "lines"), openLines(t, g, "other")
+	must(t, g.AddSink(t.Context(), grid.SinkDefinition{Name: "db", Kind: "journal", Required: true, Spaces: []string{"lines"}}))
+	db.down.Store(true)
+
+	// Random text does not compress. The pause lets the member measure often enough for so small a disk.
+	random, text := rand.NewChaCha8([32]byte{}), make([]byte, size/2)
+	write := func(s *grid.Space[line], i int) error {
+		_, _ = random.Read(text) // it never fails
+		time.Sleep(2 * time.Millisecond)
+		_, err := s.Write(t.Context(), line{ID: fmt.Sprint(i % 8), Text: hex.EncodeToString(text)})
+		return err
+	}
+	written := 0
+	for ; err == nil && written*size < diskSize; written++ {
+		err = write(lines, written)
+	}
+	if !errors.Is(err, grid.ErrHeldBack) || written*size < diskSize/32 {
+		t.Fatalf("write %d ends with %v", written, err)
+	}
+	for i := range diskSize / 16 / size {
+		must(t, write(other, i))
+	}
+
+	db.down.Store(false)
+	must(t, g.FlushSink(t.Context(), "db"))
+	must(t, write(lines, 0))
 }
 
 // A member whose memory is critical moves most of its changelog to disk, although that is far below the

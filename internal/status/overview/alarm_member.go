@@ -146,30 +146,30 @@ func (d *Disk) Full() bool { return d != nil && d.Total > 0 && d.Free < min(full
 // Filling reports whether there is too little room for changes that wait for a sink.
 func (d *Disk) Filling() bool { return d != nil && d.Free < d.Total/10 }
 
-func diskFull(_ *View, m *Member) Alarm {
+func diskFull(v *View, m *Member) Alarm {
 	if !m.Disk.Full() {
 		return Alarm{}
 	}
-	return lackOfRoom(m, "the member exits if a write fails")
+	return lackOfRoom(v, m, "the member exits if a write fails")
 }
 
-func diskFilling(_ *View, m *Member) Alarm {
+func diskFilling(v *View, m *Member) Alarm {
 	switch l := m.limits(); {
 	case m.Disk == nil, m.Disk.Full():
 	case l.Disk == budget.High:
-		return lackOfRoom(m, "writes are refused below "+sizeText(l.DiskReserve))
+		return lackOfRoom(v, m, "writes are refused below "+sizeText(l.DiskReserve))
 	case m.Disk.Filling():
-		return lackOfRoom(m, "sink backlogs no longer spill to this disk")
+		return lackOfRoom(v, m, "sink backlogs no longer spill to this disk")
 	}
 	return Alarm{}
 }
 
-func lackOfRoom(m *Member, means string) Alarm {
-	return Alarm{
+func lackOfRoom(v *View, m *Member, means string) Alarm {
+	return v.withBacklog(m.Disk, Alarm{
 		Says:    fmt.Sprintf("The disk of %s has %s of %s free: %s.", m.Name, humanize.IBytes(m.Disk.Free), humanize.IBytes(m.Disk.Total), means),
 		Do:      "Enlarge the disk, or delete files outside the raft and store directories. Then check, on its machine:",
 		Command: "spacegrid doctor --dir " + shellWord(m.Disk.Dir),
-	}
+	})
 }
 
 func diskSlow(_ *View, m *Member) Alarm {

@@ -67,13 +67,33 @@ func writesRefused(v *View, m *Member) Alarm {
 			Command: v.command("status"),
 		}
 	case l.Disk >= budget.Full && m.Disk != nil:
-		return Alarm{
+		return v.withBacklog(m.Disk, Alarm{
 			Says:    fmt.Sprintf("The disk of %s has %s free and must keep %s: %s", m.Name, humanize.IBytes(m.Disk.Free), sizeText(l.DiskReserve), means),
 			Do:      "Delete entries, add members, or free or enlarge the disk. Writes resume by themselves. Then check:",
 			Command: v.command("status"),
-		}
+		})
 	}
 	return Alarm{}
+}
+
+// A sink is named in the alarms of a disk once its backlog is 1/largeBacklog of that disk. With the snapshots, that takes an eighth.
+const largeBacklog = 32
+
+// withBacklog adds the sink with the largest backlog to the alarm of a disk, if that is large. Deleting entries would only add to it.
+func (v *View) withBacklog(disk *Disk, a Alarm) Alarm {
+	var largest *Sink
+	for i := range v.Sinks {
+		if s := &v.Sinks[i]; s.Required && s.Kind != kindStore && (largest == nil || s.BacklogBytes > largest.BacklogBytes) {
+			largest = s
+		}
+	}
+	if largest == nil || largest.BacklogBytes <= disk.Total/largeBacklog {
+		return a
+	}
+	a.Says += fmt.Sprintf(" Sink %s has a backlog of %s, which takes about four times as much of the disk.", largest.Name, humanize.IBytes(largest.BacklogBytes))
+	a.Do = "Bring that sink back, or enlarge the disk. Then wait until it has caught up:"
+	a.Command = v.command("pump flush " + shellWord(largest.Name))
+	return a
 }
 
 func sizeText(bytes int64) string { return humanize.IBytes(uint64(max(bytes, 0))) }

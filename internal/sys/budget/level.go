@@ -56,6 +56,11 @@ type Disk struct {
 // Mark returns the free space below which the disk is Full.
 func (d Disk) Mark() int64 { return d.Reserve + d.Snapshots }
 
+// HoldsBacklog reports whether the disk stays at Normal with a backlog of sinks of so many bytes. Every snapshot contains the
+// backlog, and several are kept, so a backlog goes on taking space after it has stopped growing. Four times its size covers
+// the snapshots that do not have all of it yet, and the log between them.
+func (d Disk) HoldsBacklog(bytes int64) bool { return d.Free-d.Mark()-d.Reserve/2 >= 4*bytes }
+
 // Level returns the disk's level after it had the level was, with hysteresis as in MemoryLevel.
 func (d Disk) Level(was Level) Level {
 	switch spare := d.Free - d.Mark(); {

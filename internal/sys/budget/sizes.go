@@ -38,7 +38,7 @@ type Sizes struct {
 func SizesFor(memory, disk int64) Sizes {
 	s := Sizes{
 		Retention:     min(share(memory, 16, 256*mib), share(disk, 32, 256*mib)), // snapshots include it
-		Backlog:       share(memory, 8, 512*mib),
+		Backlog:       min(share(memory, 8, 512*mib), share(disk, 16, 512*mib)),  // this too
 		Scripts:       memory / 32,
 		StoreMemTable: min(share(memory, 64, 64*mib), share(disk, 64, 64*mib)),
 		LogMemTable:   min(share(memory, 128, 32*mib), share(disk, 128, 32*mib)),

@@ -42,7 +42,8 @@ func (p *pressure) refusal() error {
 	if p.Memory >= p.Disk {
 		return rpc.NoRoom(fmt.Sprintf("member %s is near its memory limit", p.Member), "delete entries, add members, or raise --max-memory")
 	}
-	return rpc.NoRoom(fmt.Sprintf("the disk of member %s is nearly full", p.Member), "delete entries, add members, or free or enlarge the disk")
+	return rpc.NoRoom(fmt.Sprintf("the disk of member %s is nearly full", p.Member),
+		"delete entries, add members, or free or enlarge the disk; spacegrid doctor says whether the backlog of a sink fills it")
 }
 
 // pressureTable holds the members, including this one, that are at budget.Full or above. Every member keeps one, so

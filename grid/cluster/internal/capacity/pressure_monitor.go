@@ -74,7 +74,7 @@ func (m *pressureMonitor) measure(r *spaceReclaimer) {
 		limits.NeededMemory, m.own.Memory = m.measureMemory()
 		n.cfg.Monitor.Limits.Scripts.SetStrict(m.own.Memory >= budget.Full)
 	}
-	if disk, known := n.measureDisk(); known {
+	if disk, known := n.MeasureDisk(); known {
 		limits.DiskReserve, m.own.Disk = disk.Mark(), disk.Level(was.Disk)
 		r.keepBallast(disk)
 	}
@@ -185,8 +185,8 @@ func (n *Manager) neededMemory() int64 {
 	return budget.Needed() + n.cfg.Sizes.OffHeap()
 }
 
-// measureDisk returns the state of the data directory's file system, if there is one and it tells.
-func (n *Manager) measureDisk() (disk budget.Disk, known bool) {
+// MeasureDisk returns the state of the data directory's file system, if there is one and it tells.
+func (n *Manager) MeasureDisk() (disk budget.Disk, known bool) {
 	if n.Logs == nil {
 		return disk, false
 	}
