@@ -71,7 +71,8 @@ func TestUnitStatusExplainsAHotKey(t *testing.T) {
 // unit status shows what a call of a method costs, in text and in JSON.
 func TestUnitStatusShowsCosts(t *testing.T) {
 	t.Parallel()
-	g, err := grid.Open(t.Context(), grid.Config{Partitions: 4, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
+	// With more partitions, the count would depend on when the index over all of them is ready.
+	g, err := grid.Open(t.Context(), grid.Config{Partitions: 1, Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,6 +85,9 @@ func TestUnitStatusShowsCosts(t *testing.T) {
 	seats := processingunit.Space[seat](u, "seats")
 	hold := processingunit.Method[seat, int]{Unit: "shop", Name: "hold"}
 	hold.Handle(u, func(_ context.Context, tx *grid.Tx, s seat) (int, error) {
+		if _, err := seats.In(tx).Query(grid.Template{"buyer": "nobody"}); err != nil {
+			return 0, err
+		}
 		held, err := seats.In(tx).Query(grid.Template{"buyer": s.Buyer})
 		if err != nil {
 			return 0, err
@@ -99,8 +103,8 @@ func TestUnitStatusShowsCosts(t *testing.T) {
 		}
 	}
 	for format, want := range map[string]string{
-		"table": `CONFLICTS/CALL\nhandler +hold +2 +[\d.]+ms +0\.5 +1\.0 +4\.0 +0\.000\n`,
-		"json":  `"cost":\{"calls":2,.*"per_call":\{"time_ms":[\d.e-]+,"reads":0.5,"writes":1,"partitions":4,"conflicts":0\}`,
+		"table": `CONFLICTS/CALL\nhandler +hold +2 +[\d.]+ms +0\.5 +1\.0 +2\.0 +0\.000\n`,
+		"json":  `"cost":\{"calls":2,.*"per_call":\{"time_ms":[\d.e-]+,"reads":0.5,"writes":1,"partitions":2,"conflicts":0\}`,
 	} {
 		var out strings.Builder
 		code := run(t.Context(), []string{"--addr", g.Node().Addr(), "unit", "status", "shop", "-o", format}, nil, &out, &out)
