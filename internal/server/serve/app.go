@@ -19,8 +19,10 @@ import (
 
 const (
 	appHeaderTimeout  = 10 * time.Second
-	appIdleTimeout    = 2 * time.Minute
 	maxAppConnections = 16384
+	// appIdleTimeout outlasts the 600 s for which Google's load balancer keeps a connection. If the server closed it first,
+	// a request that crosses the close would get 502.
+	appIdleTimeout = 620 * time.Second
 	// maxConnectionAge is when a connection is closed after its next response. Otherwise the clients of a
 	// load balancer would keep theirs, and new instances would get no traffic.
 	maxConnectionAge = 30 * time.Second
@@ -42,8 +44,9 @@ type appServer struct {
 	server   http.Server
 	abort    context.CancelFunc // ends the contexts of all requests
 
-	draining     atomic.Bool
-	open, active atomic.Int64 // connections, and requests in progress
+	connections *appConnections
+	draining    atomic.Bool
+	active      atomic.Int64 // requests in progress
 }
 
 type connectedAtKey struct{}
@@ -59,36 +62,33 @@ func listenApp(host *hosting.Host, addr string, log *slog.Logger) (*appServer, e
 	if err != nil {
 		return nil, fmt.Errorf("port of the units' routes: %w (choose another with --app)", err)
 	}
-	a := &appServer{host: host, routes: routes, listener: l.(*net.TCPListener)}
+	a := newAppServer(host, routes, log)
+	a.listener = l.(*net.TCPListener)
+	log.Info("serving the routes of the units", "addr", l.Addr())
+	return a, nil
+}
+
+func newAppServer(host *hosting.Host, routes *http.ServeMux, log *slog.Logger) *appServer {
+	a := &appServer{host: host, routes: routes, connections: newAppConnections(maxAppConnections)}
 	base, abort := context.WithCancel(context.Background())
 	a.abort, a.server = abort, http.Server{
-		Handler: a, ReadHeaderTimeout: appHeaderTimeout, IdleTimeout: appIdleTimeout, ConnState: a.count,
+		Handler: a, ReadHeaderTimeout: appHeaderTimeout, IdleTimeout: appIdleTimeout, ConnState: a.connections.track,
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return base },
 		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
 			return context.WithValue(ctx, connectedAtKey{}, time.Now())
 		},
 	}
-	log.Info("serving the routes of the units", "addr", l.Addr())
-	return a, nil
+	return a
 }
 
 func (a *appServer) serve() error {
-	admits := func(nc net.Conn) bool { return a.open.Load() < maxAppConnections && !fdlimit.Reserved(nc) }
-	err := a.server.Serve(fdlimit.Listener(tcp.Listener(a.listener), admits, func([]byte) string { return appRefusal }))
+	accepted := tcp.Listener(reclaimingListener{a.listener, a.connections})
+	err := a.server.Serve(fdlimit.Listener(accepted, a.connections.admits, func([]byte) string { return appRefusal }))
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
 	return err
-}
-
-func (a *appServer) count(_ net.Conn, state http.ConnState) {
-	switch state {
-	case http.StateNew:
-		a.open.Add(1)
-	case http.StateClosed, http.StateHijacked:
-		a.open.Add(-1)
-	}
 }
 
 func (a *appServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -129,7 +129,7 @@ func (a *appServer) drain() {
 	a.draining.Store(true)
 	now := time.Now()
 	end, busy := now.Add(a.host.Dispatcher().Grace()+drainLinger), now
-	for ; now.Before(end) && now.Sub(busy) < drainLinger && a.open.Load()+a.active.Load() > 0; now = time.Now() {
+	for ; now.Before(end) && now.Sub(busy) < drainLinger && int64(a.connections.count())+a.active.Load() > 0; now = time.Now() {
 		if a.active.Load() > 0 {
 			busy = now
 		}
