@@ -30,13 +30,14 @@ const defaultPerAddress = 300
 
 var roomName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,32}$`)
 
-// RoomOptions configure a [WaitingRoom]. All fields are optional. The operator can override Opens, PerMinute, Active
-// and Stay while the unit runs.
+// RoomOptions configure a [WaitingRoom]. All fields are optional. The operator can override Opens, PerMinute, Active,
+// Stay and PerAddress while the unit runs.
 type RoomOptions struct {
 	// Routes are the patterns that the room guards, exactly as given to [Unit.HTTP] or [Method.Route]. The default is
 	// all routes of the unit that no other room names.
 	Routes []string
-	// Login returns the user of a request, or "" for an anonymous visitor. A ticket is then good only with that login.
+	// Login returns the user of a request, or "" for an anonymous visitor. A ticket is then good only with that login,
+	// and while there is a queue or an Active limit, all of the login's requests without a ticket share one place.
 	// It is called for every request, also of those who wait, so it should not use the grid. A [Refusal] is answered
 	// with 401, and any other error with 503.
 	Login func(*http.Request) (user string, err error)
@@ -45,11 +46,12 @@ type RoomOptions struct {
 	// PerMinute limits the admissions in a minute. By default only the grid's load does.
 	PerMinute int
 	// Active limits the admitted visitors whose tickets are neither spent nor expired. By default there is no limit.
+	// While others wait, a visitor who does not ask within 45 seconds of the turn loses it.
 	Active int
 	// Stay is how long a ticket admits, from the visitor's turn; default 10 minutes, from 1 second to 12 hours.
 	Stay time.Duration
 	// PerAddress is how many places in the queue the anonymous visitors of one address get from one process in an
-	// hour; default 300. A login gets 5.
+	// hour; default 300. A login gets 5, one after the other.
 	PerAddress int
 	// TrustedProxies are the addresses and networks of all proxies before the unit, such as "10.0.0.0/8" and a CDN's. Only they
 	// are believed when they name the address before their own. An empty list trusts nobody. The default, nil, trusts every private
@@ -109,8 +111,11 @@ type waitingRoom interface {
 // Deployment fails if the unit lacks one of o.Routes, or if two rooms would guard one route.
 func WaitingRoom(u *Unit, name string, o RoomOptions) *Room {
 	c := room.Config{
-		Unit: u.name, Name: name, Login: o.Login, PerAddress: cmp.Or(o.PerAddress, defaultPerAddress), Runs: cmp.Or(u.config.Runs, defaultRuns),
-		Limits: room.Limits{Opens: o.Opens, PerMinute: int64(o.PerMinute), Active: int64(o.Active), Stay: cmp.Or(o.Stay, room.DefaultStay)},
+		Unit: u.name, Name: name, Login: o.Login, Runs: cmp.Or(u.config.Runs, defaultRuns),
+		Limits: room.Limits{
+			Opens: o.Opens, PerMinute: int64(o.PerMinute), Active: int64(o.Active), Stay: cmp.Or(o.Stay, room.DefaultStay),
+			PerAddress: int64(cmp.Or(o.PerAddress, defaultPerAddress)),
+		},
 	}
 	if o.Page != nil {
 		c.Page = func(w http.ResponseWriter, r *http.Request, p room.Place) { o.Page(w, r, Place(p)) }

@@ -34,6 +34,9 @@ func newTypedBoxOffice(runs *atomic.Int64) *processingunit.Unit {
 			return 0, processingunit.Refusal("no-returns")
 		}
 		n, err := sold.In(tx).Change(p.Show, grid.Add("n", 1), grid.OrCreate())
+		if err == nil && p.Last {
+			err = sale.Close(tx, "Sold out.")
+		}
 		return int64(n.N), err
 	})
 	buyTyped.Route(u, "POST /buy", func(r *http.Request, p *purchase) (string, error) {
@@ -180,4 +183,57 @@ func TestRoomRepeatsInASecuredGrid(t *testing.T) {
 		must(0, u.DeployWorkers(t.Context(), login("worker", strings.Join(must(u.WorkerRules()), " "))))
 		repeatInEveryState(t, login("operator", "operate"), &runs, []*processingunit.Unit{u})
 	})
+}
+
+// The response to a purchase is lost, and then the room gets into each of its states. The repeat gets the order at every instance,
+// whatever ticket it carries, before and after the stay has ended, and although its address gets only one place.
+func TestRoomRepeatsALostPurchase(t *testing.T) {
+	const sale = `{"show":"gala"}`
+	for name, change := range map[string]*room.Change{
+		"open":         {},
+		"rate reached": {PerMinute: new(int64(1))},
+		"full":         {Active: new(int64(1))},
+		"paused":       {Paused: new(true)},
+		"before start": {Opens: new(time.Now().AddDate(100, 0, 0))},
+		"closed":       {Closed: new(true)},
+		"sold out":     nil,
+		"removed":      nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+				var runs atomic.Int64
+				member, worker, g := newTypedBoxOffice(&runs), newTypedBoxOffice(&runs), c.Dial()
+				c.Deploy(func() *processingunit.Unit { return member })
+				must(0, worker.DeployWorkers(t.Context(), c.Dial()))
+				request := sale
+				if name == "sold out" {
+					request = `{"show":"gala","last":true}`
+				}
+				bought, ticket := postPurchase(t, worker, "ann", "", request)
+				setRoom(t, g, room.Change{PerAddress: new(int64(1))})
+				if name == "removed" {
+					must(0, room.Remove(t.Context(), g, "box", "sale", true))
+				} else if change != nil {
+					setRoom(t, g, *change)
+				}
+				var place string
+				for i := range 3 { // these fill the room
+					place = newVisitor(i).ask(worker, "GET /body").response.Header().Get(room.Header)
+				}
+				for _, when := range []string{"at once", "after the stay"} {
+					for _, u := range []*processingunit.Unit{member, worker} {
+						for kind, ticket := range map[string]string{"no": "", "its": ticket, "a new": "new", "a damaged": "B" + ticket[1:], "a later": place} {
+							if got, _ := postPurchase(t, u, "ann", ticket, request); got != bought || bought != "200 1" {
+								t.Errorf("%s, with %s ticket: %s, want %s", when, kind, got, bought)
+							}
+						}
+					}
+					time.Sleep(typedStay + 2*time.Second)
+				}
+				if runs.Load() != 1 {
+					t.Errorf("the method has run %d times", runs.Load())
+				}
+			})
+		})
+	}
 }

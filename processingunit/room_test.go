@@ -262,7 +262,7 @@ func TestRoomChecksTickets(t *testing.T) {
 		ann.expect(t, u, "GET /", "429 paused 3")
 
 		time.Sleep(70 * time.Second)
-		as("ann", ticket).expect(t, u, "GET /", "429 paused 5 expired")
+		as("ann", ticket).expect(t, u, "GET /", "429 paused 3 expired") // her login has that place
 		if err := room.Remove(t.Context(), g, "box", "sale", false); !errors.Is(err, grid.ErrUnmet) {
 			t.Errorf("removing a room with a queue: %v", err)
 		}
@@ -272,7 +272,7 @@ func TestRoomChecksTickets(t *testing.T) {
 	})
 }
 
-// A client that drops its cookie gets a limited number of places, but is not limited while there is no queue.
+// A client that drops its cookie gets a limited number of places, or of lookups of its login's, but is not limited while there is no queue.
 func TestRoomLimitsPlaces(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		u := deployBoxOffice(t, c, processingunit.RoomOptions{PerAddress: 7, Login: func(r *http.Request) (string, error) { return r.Header.Get("User"), nil }})[1]
@@ -286,10 +286,10 @@ func TestRoomLimitsPlaces(t *testing.T) {
 			v.header.Set("User", user)
 			counts[user+" "+v.ask(u, "GET /").Refusal]++
 		}
-		if want := map[string]int{" waiting": 7, " too-many-tickets": 993, "ann waiting": 5, "ann too-many-tickets": 995}; !maps.Equal(counts, want) {
+		if want := map[string]int{" waiting": 7, " too-many-tickets": 993, "ann waiting": 120, "ann too-many-tickets": 880}; !maps.Equal(counts, want) {
 			t.Errorf("%v, want %v", counts, want)
 		}
-		newVisitor(1).expect(t, u, "GET /", "429 paused 13")
+		newVisitor(1).expect(t, u, "GET /", "429 paused 9")
 	})
 }
 
@@ -385,7 +385,7 @@ func TestRoomInASecuredGrid(t *testing.T) {
 			t.Errorf("%+v", rooms)
 		}
 		wantError(t, errorOf(room.Set(ctx, monitor, "box", "sale", &room.Change{Paused: new(false)})), grid.ErrDenied)
-		if own, others := visibleKeys(ctx, c.Member(0), "spacegrid.tickets.box.sale"), visibleKeys(ctx, operator, "spacegrid.tickets.box.sale"); len(own) != 2 || len(others) > 0 {
+		if own, others := visibleKeys(ctx, c.Member(0), "spacegrid.tickets.box.sale"), visibleKeys(ctx, operator, "spacegrid.tickets.box.sale"); !slices.Contains(own, "secret") || len(others) > 0 {
 			t.Errorf("a member sees %q, and an operator %q", own, others)
 		}
 	})

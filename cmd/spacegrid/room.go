@@ -34,7 +34,8 @@ func (a *app) roomListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the waiting rooms, with their queues and limits", Args: cobra.NoArgs,
 		Long: `WAITING and ADMITTED count tickets, also those whose holders have left. RATE is the admissions
-a minute that are allowed now, and WAIT an estimate for the end of the queue.`,
+a minute that are allowed now, and WAIT an estimate for the end of the queue. REFUSED counts the
+requests that got no place because their address had taken PER ADDRESS places in an hour.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.WithGrid(c.Context(), func(ctx context.Context, g *grid.Grid) error {
 				rooms, err := room.List(ctx, g)
@@ -48,7 +49,9 @@ a minute that are allowed now, and WAIT an estimate for the end of the queue.`,
 }
 
 func roomTable(rooms ...room.Status) *cli.Table {
-	t := &cli.Table{Header: []string{"UNIT", "ROOM", "STATE", "WAITING", "WAIT", "ADMITTED", "RATE", "LIMITED BY", "PER MINUTE", "ACTIVE", "STAY", "OPENS", "SET BY"}}
+	t := &cli.Table{Header: []string{
+		"UNIT", "ROOM", "STATE", "WAITING", "WAIT", "ADMITTED", "RATE", "LIMITED BY", "PER MINUTE", "ACTIVE", "STAY", "OPENS", "SET BY", "PER ADDRESS", "REFUSED",
+	}}
 	limit := func(n int64) string {
 		if n == 0 {
 			return "-"
@@ -61,7 +64,7 @@ func roomTable(rooms ...room.Status) *cli.Table {
 			setBy = "operator"
 		}
 		t.Add(r.Unit, r.Room, r.State, r.Waiting, time.Duration(r.WaitSeconds)*time.Second, r.Admitted, r.Rate, r.LimitedBy,
-			limit(r.PerMinute), limit(r.Active), time.Duration(r.StaySeconds*float64(time.Second)), timeCell(r.Opens), setBy)
+			limit(r.PerMinute), limit(r.Active), time.Duration(r.StaySeconds*float64(time.Second)), timeCell(r.Opens), setBy, limit(r.PerAddress), r.Refused)
 	}
 	return t
 }
@@ -95,6 +98,7 @@ func (a *app) roomSetCommand() *cobra.Command {
 	flags := c.Flags()
 	perMinute := flags.Int64("per-minute", 0, "most admissions in a minute; 0 leaves it to the load")
 	active := flags.Int64("active", 0, "most admitted visitors whose tickets are neither spent nor expired; 0 is no limit")
+	perAddress := flags.Int64("per-address", 0, "most places that one address gets from each instance in an hour; a change starts the count again")
 	stay := flags.Duration("stay", 0, "how long a ticket admits")
 	opens := flags.String("opens", "", "the start, at which all who wait are shuffled: a time in RFC 3339, or a duration from now")
 	flags.BoolVar(&change.Defaults, "defaults", false, "return to the program's limits first")
@@ -105,6 +109,9 @@ func (a *app) roomSetCommand() *cobra.Command {
 		if flags.Changed("active") {
 			change.Active = active
 		}
+		if flags.Changed("per-address") {
+			change.PerAddress = perAddress
+		}
 		if flags.Changed("stay") {
 			change.StaySeconds = new(stay.Seconds())
 		}
@@ -112,7 +119,7 @@ func (a *app) roomSetCommand() *cobra.Command {
 			change.Opens, err = parseStart(*opens)
 		}
 		if err == nil && change == (room.Change{}) {
-			return cli.Usagef("give --per-minute, --active, --stay, --opens or --defaults")
+			return cli.Usagef("give --per-minute, --active, --per-address, --stay, --opens or --defaults")
 		}
 		return err
 	}

@@ -27,10 +27,12 @@ func TestRoomCommands(t *testing.T) {
 		want string
 	}{
 		{"list", 0, "program"},
+		{"list", 0, "REFUSED"},
 		{"set shop sale --active 5 --stay 90s -o json", 0, `"per_minute":60,"active":5,"stay_seconds":90,"overridden":true`},
 		{"set shop sale --per-minute 0 -o json", 0, `"per_minute":0,"active":5`},
+		{"set shop sale --per-address 900 -o json", 0, `"per_address":900,"refused":0`},
 		{"set shop sale --opens 1h", 0, "before-start"},
-		{"set shop sale --defaults -o json", 0, `"per_minute":60,"active":0,"stay_seconds":600,"overridden":false`},
+		{"set shop sale --defaults -o json", 0, `"per_minute":60,"active":0,"stay_seconds":600,"overridden":false,"per_address":300`},
 		{"pause shop sale", 0, "paused"},
 		{"close shop sale --message Cancelled. -o json", 0, `"state":"closed","paused":true,"message":"Cancelled."`},
 		{"open shop sale -o json", 0, `"state":"open","paused":false,"waiting"`},

@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: "A member refuses requests that it cannot answer in time"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridRoomRefusing
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="room-refusing"}) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A waiting room refuses visitors because their address has taken too many places"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridStandbyBehind
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="standby-behind"}) == 1
         for: 1m

@@ -158,6 +158,8 @@ func (c *memberCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descFeeds, float64(feeds))
 	gauge(descWaiting, float64(waiting))
 	s.collectUnits(out)
+	s.collectRoomAnswers(out)
+	s.collectShield(out)
 	s.collectSecurity(out)
 	s.collectChannels(out)
 	s.collectRedisTransactions(out)

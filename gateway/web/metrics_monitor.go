@@ -88,6 +88,7 @@ func collectMonitor(ctx context.Context, m *overview.Monitor, gauge func(*promet
 		gauge(descLevel, float64(v.Level))
 	}
 	collectJobs(v, out)
+	collectRooms(v.Rooms, out)
 	collectSite(v.Site, gauge)
 	for _, k := range overview.Kinds() {
 		gauge(descGridAlarm, oneIf(slices.ContainsFunc(v.Alarms, func(a overview.Alarm) bool { return a.Name == k.Name })), k.Name)

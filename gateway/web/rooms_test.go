@@ -26,8 +26,9 @@ func TestRooms(t *testing.T) {
 			t.Errorf("the refusal asks for a rule that cannot be granted: %s", refusal)
 		}
 		d.expect(operator, "PATCH", sale, `{"per_minute":0,"opens":"2100-01-01T00:00:00Z"}`, http.StatusOK, `"per_minute":0`, `"state":"before-start"`, `"overridden":true`)
+		d.expect(operator, "PATCH", sale, `{"per_address":900}`, http.StatusOK, `"per_address":900`, `"refused":0`)
 		d.expect(operator, "PATCH", sale, `{"defaults":true,"closed":true,"message":"Sold out."}`, http.StatusOK, `"per_minute":60`, `"overridden":false`)
-		for _, bad := range []string{`{"stay_seconds":0}`, `{"stay_seconds":1e300}`, `{"active":-1}`, `{"message":"x"}`, `{"pause":true}`} {
+		for _, bad := range []string{`{"stay_seconds":0}`, `{"stay_seconds":1e300}`, `{"active":-1}`, `{"per_address":0}`, `{"message":"x"}`, `{"pause":true}`} {
 			d.expect(operator, "PATCH", sale, bad, http.StatusBadRequest)
 		}
 		d.expect(operator, "PATCH", "/v1/rooms/shop/sales", `{}`, http.StatusNotFound, "room list")

@@ -62,7 +62,7 @@ var (
 	descLoadRunning   = prometheus.NewDesc("spacegrid_unit_load_running", "Calls of a unit's services, routes and methods for workers that run in the whole grid, as a mean over 3 s.", []string{"unit"}, nil)
 	descLoadWaiting   = prometheus.NewDesc("spacegrid_unit_load_waiting", "Calls that wait for an instance, as a mean over 3 s.", []string{"unit"}, nil)
 	descLoadRejected  = prometheus.NewDesc("spacegrid_unit_load_rejected", "Calls a second that found the queue full or waited too long.", []string{"unit"}, nil)
-	descLoadCompleted = prometheus.NewDesc("spacegrid_unit_load_completed", "Calls and jobs a second that a unit completes.", []string{"unit"}, nil)
+	descLoadCompleted = prometheus.NewDesc("spacegrid_unit_load_completed", "Calls, jobs and answers of waiting rooms a second that a unit completes.", []string{"unit"}, nil)
 	descLoadCPU       = prometheus.NewDesc("spacegrid_unit_load_cpu", "Processor use of a unit's instances, each as a share of its limit, summed.", []string{"unit"}, nil)
 	descLoadJobs      = prometheus.NewDesc("spacegrid_unit_load_jobs", "Jobs of a unit that are due or claimed.", []string{"unit"}, nil)
 	descLoadInstances = prometheus.NewDesc("spacegrid_unit_load_instances", "Members and workers that have a unit.", []string{"unit"}, nil)

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/router"
+	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
@@ -11,6 +13,9 @@ type privateAPI struct{}
 type friendAccess = friend.Access[privateAPI]
 
 var _ friendAccess = Node{}.friendAccess
+
+// ShieldOf is [router.ShieldOf], for packages outside grid.
+func (privateAPI) ShieldOf(r *Router) *admission.Shield { return router.ShieldOf(r) }
 
 // IsDeclared is [control.IsDeclared], for packages outside grid.
 func (privateAPI) IsDeclared(r *Reader) bool { return control.IsDeclared(r) }

@@ -19,6 +19,9 @@ func (r *Router) admit(ctx context.Context) (admission.Permit, error) {
 	return permit, nil
 }
 
+// ShieldOf returns the shield of a remote client's router, and nil for a member's.
+func ShieldOf(r *Router) *admission.Shield { return r.shield }
+
 // Shields reports whether the transactions and writes of ctx must go through [Shielded].
 func Shields(ctx context.Context, r *Router) bool { return r.shield != nil && admission.Marked(ctx) }
 

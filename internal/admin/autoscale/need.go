@@ -34,7 +34,8 @@ type Load struct {
 	Running   float64 `json:"running"`
 	Waiting   float64 `json:"waiting"`
 	Rejected  float64 `json:"rejected"`  // calls a second
-	Completed float64 `json:"completed"` // calls and jobs a second
+	Completed float64 `json:"completed"` // calls, jobs and RoomRate a second
+	RoomRate  float64 `json:"room_rate"` // requests a second that waiting rooms answer in place of their routes
 	Duration  float64 `json:"duration"`  // mean of a call, in seconds
 	CPU       float64 `json:"cpu"`       // each instance's use as a share of its limit
 	Jobs      int     `json:"jobs"`      // due or claimed

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 // answerJSON is the body of a response that does not admit. Its first fields are those of a typed route's errors.
@@ -25,15 +27,16 @@ type answerJSON struct {
 
 // answer tells a visitor the place.
 func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
-	status, refusal := http.StatusTooManyRequests, "waiting"
+	status, kind := http.StatusTooManyRequests, hosting.RoomWaiting
 	if p.State == string(Closed) {
-		status, refusal = http.StatusGone, "closed"
+		status, kind = http.StatusGone, hosting.RoomClosed
 	}
+	v.count(kind)
 	title, text := describe(p)
 	switch asPage := v.begin(status, retry); {
 	case !asPage:
 		v.writeJSON(&answerJSON{
-			Refusal: refusal, Error: title + " " + text, Effect: v.effect(), State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
+			Refusal: kind.String(), Error: title + " " + text, Effect: v.effect(), State: p.State, Position: p.Position, WaitSeconds: int64(p.Wait.Seconds()),
 			Replaced: p.Replaced, Ticket: ticket,
 		})
 	case v.room.config.Page != nil:
@@ -44,13 +47,21 @@ func (v *visit) answer(p *Place, ticket string, retry time.Duration) {
 }
 
 // refuse answers a request that gets no place. retry is 0 if repeating it would not help.
-func (v *visit) refuse(status int, refusal, text string, retry time.Duration) {
+func (v *visit) refuse(kind hosting.RoomAnswer, status int, text string, retry time.Duration) {
+	v.refuseAs(kind, kind.String(), status, text, retry)
+}
+
+// refuseAs is refuse with a code of the application's.
+func (v *visit) refuseAs(kind hosting.RoomAnswer, refusal string, status int, text string, retry time.Duration) {
+	v.count(kind)
 	if v.begin(status, retry) {
 		v.writePage(http.StatusText(status), text, retry > 0)
 		return
 	}
 	v.writeJSON(&answerJSON{Refusal: refusal, Error: text, Effect: v.effect()})
 }
+
+func (v *visit) count(kind hosting.RoomAnswer) { v.store.counts.Answers[kind].Add(1) }
 
 // effect is that of a request which is not admitted. One with a key may be a repeat, whose first attempt is still on its way.
 func (v *visit) effect() string {

@@ -20,7 +20,7 @@ type limiter[Client comparable] struct {
 }
 
 // newLimiter allows count requests in each period, and that many at once.
-func newLimiter[Client comparable](count int, period time.Duration) *limiter[Client] {
+func newLimiter[Client comparable](count int64, period time.Duration) *limiter[Client] {
 	interval := period / time.Duration(count)
 	return &limiter[Client]{interval: interval, burst: period - interval, epoch: time.Now(), young: map[Client]time.Duration{}}
 }

@@ -8,6 +8,10 @@
 // one write (loop.go). There is no elected owner. The process that has last advanced the served number goes on doing so, with
 // a compare-and-swap, and another takes over when the number stands still. A process without visitors does nothing.
 //
-// The decisions are pure functions: progress.go admits and expires, rate.go follows the load, and shuffle.go orders those
-// who came before the start. store.go has the entries, and manage.go the operator's side.
+// Two things take an entry for each visitor: the one place of a login (login.go), and, under a limit of active visitors, the
+// record that an admission was collected (collect.go).
+//
+// The decisions are pure functions: progress.go admits and expires, lapse.go finds the admissions that are overdue, rate.go
+// follows the load, and shuffle.go orders those who came before the start. store.go has the entries, and manage.go the
+// operator's side.
 package room

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
@@ -46,6 +47,8 @@ type visit struct {
 	replaced string
 	// embedded says that the visitor's cookie is, or will be, the one with embeddedSuffix.
 	embedded bool
+	// givenUp is the admission in the cookie of a request that asks for a new place.
+	givenUp turn
 }
 
 // Replay answers a repeated request with its recorded outcome, and reports whether it has. It never runs the request.
@@ -59,21 +62,30 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 		return false
 	}
 	s := r.current(req.Context())
-	t, held := v.presented(s)
-	drew := !held
+	t, held, err := v.presented(s)
+	if err != nil {
+		v.refuse(hosting.RoomUnavailable, http.StatusServiceUnavailable, "Your ticket cannot be checked just now. Please try again.", time.Second)
+		return false
+	}
+	mayRepeat := replay != nil && v.hasKey()
 	if !held {
 		// A buyer may have lost the ticket with the response.
-		if v.mustQueue(s) && replay != nil && v.hasKey() && replayWithin(r.lookups, v.client(), v, replay) {
+		if mayRepeat && v.mustQueue(s) {
+			if replayWithin(r.byAddress.Load().lookups, v.client(), v, replay) {
+				return false
+			}
+			mayRepeat = false
+		}
+		p := v.draw(s)
+		if p == nil {
 			return false
 		}
-		if s, held = v.draw(s, &t); !held {
-			return false
-		}
+		t, s = p.ticket, p.room
 	}
 	standing, position := s.judge(&t)
 	if standing != isAdmitted {
-		// That buyer may also have reloaded a page since, and got a new place.
-		if !drew && replay != nil && v.hasKey() && replayWithin(r.placeLookups, position, v, replay) {
+		// That buyer may also have reloaded a page since, and got a new place, or have met a queue that has only just formed.
+		if mayRepeat && replayWithin(r.placeLookups, position, v, replay) {
 			return false
 		}
 		v.answerPlace(s, &t, position)
@@ -81,7 +93,7 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 	}
 	if s.progress.waiting() > 0 {
 		if wait := r.byTicket.take(position); wait > 0 {
-			v.refuse(http.StatusTooManyRequests, "ticket-overused", "This ticket has made too many requests. It is meant for one visitor.", wait)
+			v.refuse(hosting.RoomTicketOverused, http.StatusTooManyRequests, "This ticket has made too many requests. It is meant for one visitor.", wait)
 			return false
 		}
 	}
@@ -91,7 +103,11 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 	req.Header.Set(Header, text)
 	if fresh {
 		v.give(&t, text)
+		if s.progress.Lapse.covers(position) {
+			r.collections.add(turn{t.room, position})
+		}
 	}
+	v.count(hosting.RoomAdmitted)
 	return true
 }
 
@@ -123,14 +139,15 @@ func (v *visit) login() bool {
 	}
 	user, err := callLogin(v.room.config.Login, v.r)
 	if refusal, refused := errors.AsType[*grid.HandlerError](err); refused && refusal.Code != "" {
-		v.refuse(http.StatusUnauthorized, refusal.Code, err.Error(), 0)
+		v.refuseAs(hosting.RoomUnauthorized, refusal.Code, http.StatusUnauthorized, err.Error(), 0)
 	} else if refused {
-		v.refuse(http.StatusUnauthorized, "unauthorized", "The login was refused.", 0)
+		v.refuse(hosting.RoomUnauthorized, http.StatusUnauthorized, "The login was refused.", 0)
 	} else if err != nil {
 		if second := int64(time.Since(v.room.epoch).Seconds()); v.room.loginLogged.Swap(second) != second {
 			v.room.log.Error("the login of a waiting room has failed", "error", err)
 		}
-		v.refuse(http.StatusServiceUnavailable, "unavailable", "The login cannot be checked just now. Your place is kept.", time.Second)
+		v.keepTurn()
+		v.refuse(hosting.RoomUnavailable, http.StatusServiceUnavailable, "The login cannot be checked just now. Your place is kept.", time.Second)
 	}
 	v.user = v.store.secret.userID(user)
 	return err == nil
@@ -146,7 +163,7 @@ func callLogin(login func(*http.Request) (string, error), r *http.Request) (user
 }
 
 // presented returns the valid ticket of the request, if it has one. Otherwise it notes what is wrong with the one that it has.
-func (v *visit) presented(s *snapshot) (ticket, bool) {
+func (v *visit) presented(s *snapshot) (_ ticket, held bool, _ error) {
 	offers, wantsNew := []offer{{v.r.Header.Get(Header), v.embedded}}, v.r.Header.Get(Header) == askForNew
 	if offers[0].text == "" || wantsNew {
 		offers = v.cookies()
@@ -154,21 +171,27 @@ func (v *visit) presented(s *snapshot) (ticket, bool) {
 	for _, o := range offers {
 		v.embedded = o.embedded
 		t, signed := v.store.secret.verify(o.text)
-		switch standing, _ := s.judge(&t); {
-		case !signed || t.room != s.progress.ID:
+		if !signed || t.room != s.progress.ID {
 			v.replaced = "invalid"
-		case t.user != 0 && t.user != v.user:
+			continue
+		} else if t.user != 0 && t.user != v.user {
 			v.replaced = "other-login"
+			continue
+		}
+		switch standing, position, err := v.judge(s, &t); {
+		case err != nil:
+			return ticket{}, false, err
 		case standing == hasExpired:
 			v.replaced = "expired"
 		case wantsNew && t.admitted:
-			return ticket{}, false
+			v.givenUp = turn{t.room, position}
+			return ticket{}, false, nil
 		default:
 			v.replaced = ""
-			return t, true
+			return t, true, nil
 		}
 	}
-	return ticket{}, false
+	return ticket{}, false, nil
 }
 
 // mustQueue reports whether a new visitor may have to wait.
@@ -205,55 +228,8 @@ func replayWithin[Client comparable](limit *limiter[Client], client Client, v *v
 		return false
 	}
 	limit.refund(client)
+	v.count(hosting.RoomRepeated)
 	return true
-}
-
-// draw gives t the next number, and returns the room after that. If it cannot, it answers the request.
-func (v *visit) draw(s *snapshot, t *ticket) (*snapshot, bool) {
-	phase, r := s.settings.phase(&s.progress, v.store.g.Wall()), v.room
-	if phase == Closed {
-		v.answer(&Place{State: string(Closed), Message: s.settings.closure().Message, Replaced: v.replaced}, "", maxRetry)
-		return nil, false
-	}
-	// Clients without cookies draw with every request, which harms nobody while there is no queue.
-	refund := func() {}
-	if v.mustQueue(s) {
-		var wait time.Duration
-		if wait, refund = v.takePlace(); wait > 0 {
-			text := fmt.Sprintf("This address or login has taken too many places in the queue. Keep the cookie or the header %s between requests.", Header)
-			v.refuse(http.StatusTooManyRequests, "too-many-tickets", text, wait)
-			return nil, false
-		}
-	}
-	next, index, err := r.rounds.join(1)
-	if err == nil {
-		select {
-		case <-next.done:
-			err = next.err
-		case <-v.r.Context().Done():
-			return nil, false
-		case <-time.After(roundTimeout): // the round before may have taken as long
-			err = grid.ErrUnavailable
-		case <-r.ended:
-			err = grid.ErrClosed
-		}
-	}
-	if err != nil {
-		refund()
-		v.refuse(http.StatusServiceUnavailable, "unavailable", "The queue cannot be joined just now. Please try again.", time.Second)
-		return nil, false
-	}
-	*t = ticket{room: next.after.progress.ID, number: next.first + index, user: v.user}
-	return next.after, true
-}
-
-// takePlace counts a place against the visitor's login, or else the address.
-func (v *visit) takePlace() (wait time.Duration, refund func()) {
-	if v.user != 0 {
-		return v.room.byUser.take(v.user), func() { v.room.byUser.refund(v.user) }
-	}
-	address := v.address()
-	return v.room.byAddress.take(address), func() { v.room.byAddress.refund(address) }
 }
 
 // address returns the visitor's, and warns once if that rests on a header from a proxy that nobody has named.

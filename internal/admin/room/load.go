@@ -3,6 +3,7 @@ package room
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -24,6 +25,15 @@ type meter struct {
 	calls, queued int
 	saturated     bool
 	writes        int64
+	refused       int64
+	lastRefused   netip.Addr
+}
+
+// report is what a process adds to the counters of a room.
+type report struct {
+	drawn, writes, refused int64
+	congested              bool
+	lastRefused            netip.Addr
 }
 
 type bestTime struct {
@@ -66,11 +76,18 @@ func (m *meter) observeRequest(recentWrite, saturated bool) {
 	}
 }
 
-// take returns what has been seen since the last call. The grid is congested if most calls were queued.
-func (m *meter) take() (congested bool, writes int64) {
+// observeRefusal counts a request that got no place because of its address.
+func (m *meter) observeRefusal(address netip.Addr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	congested, writes = m.saturated || 2*m.queued > m.calls, m.writes
-	m.calls, m.queued, m.saturated, m.writes = 0, 0, false, 0
-	return congested, writes
+	m.refused, m.lastRefused = m.refused+1, address
+}
+
+// take returns what has been seen since the last call. The grid is congested if most calls were queued.
+func (m *meter) take() report {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := report{congested: m.saturated || 2*m.queued > m.calls, writes: m.writes, refused: m.refused, lastRefused: m.lastRefused}
+	m.calls, m.queued, m.saturated, m.writes, m.refused, m.lastRefused = 0, 0, false, 0, 0, netip.Addr{}
+	return r
 }

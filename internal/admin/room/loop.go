@@ -21,6 +21,8 @@ const (
 	idleAfter = maxRetry + 2*time.Second
 	// roundTimeout outlasts a failover.
 	roundTimeout = 10 * time.Second
+	// lastRecordTimeout is how long a process that stops tries to record who has come in.
+	lastRecordTimeout = time.Second
 	// maxDrawing limits the visitors who wait for their numbers in one process.
 	maxDrawing = 1 << 16
 )
@@ -90,7 +92,8 @@ type loop struct {
 	// stepped is when this process first saw the present step, and mine says that it has made that step.
 	stepped time.Time
 	mine    bool
-	failing bool
+	// failing and unrecorded say that the last exchange and the last record have failed.
+	failing, unrecorded bool
 }
 
 // run makes rounds until ctx ends: one for each tick while there are requests, and more while visitors arrive.
@@ -103,6 +106,9 @@ func (l *loop) run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRecordTimeout)
+			l.record(last)
+			cancel()
 			return
 		case <-ticked:
 		case <-r.rounds.wake:
@@ -115,14 +121,35 @@ func (l *loop) run(ctx context.Context) {
 		if next.err != nil && !l.failing && ctx.Err() == nil {
 			r.log.Warn("a waiting room cannot reach the grid, so it gives no new places; visitors keep theirs", "error", next.err)
 		}
-		l.failing = next.err != nil
+		if l.failing = next.err != nil; !l.failing {
+			l.record(ctx)
+		}
 	}
+}
+
+// roundContext bounds the room's own requests to the grid, which are never shed.
+func roundContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(admission.WithoutShedding(ctx), roundTimeout)
+}
+
+// record writes the admissions that visitors have collected here.
+func (l *loop) record(ctx context.Context) {
+	bounded, cancel := roundContext(ctx)
+	defer cancel()
+	more, err := l.room.collections.write(bounded, l.room.store.Load())
+	if more {
+		_, _, _ = l.room.rounds.join(0) // only a visitor can be one too many
+	}
+	if err != nil && !l.unrecorded && ctx.Err() == nil {
+		l.room.log.Warn("a waiting room cannot record who has come in, so it may admit more than Active", "error", err)
+	}
+	l.unrecorded = err != nil
 }
 
 // exchange reads the room and advances it if that is due, and then draws. In this order, nobody who arrives after the
 // start is shuffled, and nobody who arrives at an idle room is judged by its old state.
 func (l *loop) exchange(ctx context.Context, next *round) error {
-	ctx, cancel := context.WithTimeout(admission.WithoutShedding(ctx), roundTimeout)
+	ctx, cancel := roundContext(ctx)
 	defer cancel()
 	s := *l.room.snapshot.Load()
 	if time.Since(s.read) >= tick-drawEvery || next.visitors == 0 || l.mustStep(&s) {
@@ -131,7 +158,12 @@ func (l *loop) exchange(ctx context.Context, next *round) error {
 		}
 	}
 	if next.visitors > 0 {
-		p, err := l.room.store.Load().count(ctx, next.visitors, 0, false)
+		p, err := l.room.store.Load().count(ctx, report{drawn: next.visitors})
+		if errors.Is(err, grid.ErrNotFound) { // the room was removed since the last read
+			if err = l.refresh(ctx, &s); err == nil {
+				p, err = l.room.store.Load().count(ctx, report{drawn: next.visitors})
+			}
+		}
 		if err != nil {
 			return err
 		}
@@ -175,8 +207,8 @@ func (l *loop) read(ctx context.Context, s *snapshot) (err error) {
 	if err != nil {
 		return err
 	}
-	congested, writes := l.room.meter.take()
-	p, err := st.count(ctx, 0, writes, congested)
+	l.room.followPerAddress(&s.settings)
+	p, err := st.count(ctx, l.room.meter.take())
 	if err == nil {
 		s.read = began
 		l.publish(s, &p)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // Status describes a room to the operator.
@@ -35,6 +37,12 @@ type Status struct {
 	StaySeconds float64   `json:"stay_seconds"`
 	// Overridden says that the operator has set a limit, so that the program's no longer counts.
 	Overridden bool `json:"overridden"`
+
+	// PerAddress is 0 if it is that of a program of 0.7.0. Refused is the total of the requests that got no place because of
+	// it, and RefusedAddress the address of a recent one.
+	PerAddress     int64  `json:"per_address"`
+	Refused        int64  `json:"refused"`
+	RefusedAddress string `json:"refused_address,omitempty"`
 }
 
 // Change is what the operator sets. Nil fields stay as they are.
@@ -45,6 +53,7 @@ type Change struct {
 	PerMinute   *int64     `json:"per_minute"`
 	Active      *int64     `json:"active"`
 	StaySeconds *float64   `json:"stay_seconds"`
+	PerAddress  *int64     `json:"per_address"`
 	Paused      *bool      `json:"paused"`
 	Closed      *bool      `json:"closed"`
 	// Message goes with Closed.
@@ -74,6 +83,22 @@ func List(ctx context.Context, g *grid.Grid) ([]Status, error) {
 	return all, nil
 }
 
+// Overview returns all rooms for a member's monitor. In a grid without rooms it sends no request.
+func Overview(ctx context.Context, g *grid.Grid) (rooms []overview.Room, _ error) {
+	if _, exists := engine.Router(g).State().Space(access.RoomSpace); !exists {
+		return nil, nil
+	}
+	all, err := List(ctx, g)
+	for i := range all {
+		s := &all[i]
+		rooms = append(rooms, overview.Room{
+			Unit: s.Unit, Name: s.Room, Waiting: s.Waiting, Admitted: s.Admitted, Refused: s.Refused, WaitSeconds: s.WaitSeconds, RatePerMinute: s.Rate,
+			PerAddress: s.PerAddress, RefusedAddress: s.RefusedAddress,
+		})
+	}
+	return rooms, err
+}
+
 func existingEntries(ctx context.Context, g *grid.Grid) (entries, error) {
 	if _, err := g.Describe(ctx, access.RoomSpace); err != nil {
 		return entries{}, err
@@ -91,6 +116,7 @@ func (e entries) status(ctx context.Context, g *grid.Grid, set *settings) (Statu
 		Unit: set.Unit, Room: set.Room, State: set.phase(&p, g.Wall()), Paused: set.Paused, Message: set.closure().Message,
 		Waiting: p.waiting(), Admitted: p.admitted(), Rate: int64(p.usedRate(&limits)*60 + 0.5), LimitedBy: p.LimitedBy,
 		Opens: limits.Opens, PerMinute: limits.PerMinute, Active: limits.Active, StaySeconds: limits.Stay.Seconds(), Overridden: set.Set != overrides{},
+		PerAddress: limits.PerAddress, Refused: p.Refused, RefusedAddress: p.RefusedAddress,
 	}
 	if status.Waiting > 0 {
 		last, _ := (&snapshot{settings: *set, progress: p}).place(p.Drawn-1, g.Wall(), 0)
@@ -101,6 +127,9 @@ func (e entries) status(ctx context.Context, g *grid.Grid, set *settings) (Statu
 
 // Set changes a room. Its processes follow within a second.
 func Set(ctx context.Context, g *grid.Grid, unit, name string, c *Change) (Status, error) {
+	if err := c.checkLevel(ctx, g); err != nil {
+		return Status{}, err
+	}
 	var changed settings
 	e, err := existingEntries(ctx, g)
 	if err == nil {
@@ -116,6 +145,20 @@ func Set(ctx context.Context, g *grid.Grid, unit, name string, c *Change) (Statu
 	return e.status(ctx, g, &changed)
 }
 
+func (c *Change) checkLevel(ctx context.Context, g *grid.Grid) error {
+	if c.PerAddress == nil || hasLevel(g) {
+		return nil
+	}
+	// This process may be the last to hear of the level.
+	if err := engine.Router(g).Agree(ctx); err != nil || hasLevel(g) {
+		return err
+	}
+	return &space.Error{
+		Code: space.CodeInvalid, Detail: fmt.Sprintf("changing the places of an address needs a grid at level %d", space.LevelIndexChecks),
+		Hint: "nothing was changed; upgrade all members, then run spacegrid upgrade finish",
+	}
+}
+
 func (c *Change) apply(s *settings) error {
 	if s.Room == "" { // the key is that of a room's progress
 		return grid.ErrNotFound
@@ -126,6 +169,9 @@ func (c *Change) apply(s *settings) error {
 	s.Set.Opens, s.Set.PerMinute, s.Set.Active = cmp.Or(c.Opens, s.Set.Opens), cmp.Or(c.PerMinute, s.Set.PerMinute), cmp.Or(c.Active, s.Set.Active)
 	if c.StaySeconds != nil {
 		s.Set.Stay = new(time.Duration(min(*c.StaySeconds, 2*MaxStay.Seconds()) * float64(time.Second)))
+	}
+	if s.Set.PerAddress = cmp.Or(c.PerAddress, s.Set.PerAddress); c.PerAddress != nil && *c.PerAddress < 1 {
+		return invalid("an address must get at least one place")
 	}
 	s.Paused = *cmp.Or(c.Paused, &s.Paused)
 	if c.Closed != nil && *c.Closed {

@@ -36,6 +36,11 @@ type counters struct {
 	Drawn     int64 `grid:"drawn"`
 	Congested int64 `grid:"congested"`
 	Writes    int64 `grid:"writes"`
+	// Tracked is Drawn without the numbers of processes of 0.7.0.
+	Tracked int64 `grid:"tracked"`
+	// Refused counts the requests that got no place because of their address, and RefusedAddress is that of a recent one.
+	Refused        int64  `grid:"refused"`
+	RefusedAddress string `grid:"refused_address"`
 	// Step counts the changes of the front, for a compare-and-swap.
 	Step int64 `grid:"step"`
 }
@@ -56,6 +61,7 @@ type front struct {
 	Clock       time.Duration `grid:"clock"`
 	Age         time.Duration `grid:"age"`
 	Checkpoints []checkpoint  `grid:"checkpoints"`
+	Lapse       lapse         `grid:"lapse"`
 
 	Rate    rate    `grid:"rate"`
 	Credit  float64 `grid:"credit"`  // the part of an admission that is left over
@@ -79,7 +85,8 @@ type stepInput struct {
 	phase  Phase
 	early  bool          // the start is still ahead
 	clock  time.Duration // of a partition
-	spent  int64         // tickets from position Expired on; counted only if limits.Active is set
+	spent  int64         // tickets from position Expired on, with those that have lapsed; counted only if limits.Active is set
+	lapses bool          // admissions that nobody collects lapse
 	seed   int64
 }
 
@@ -128,6 +135,7 @@ func step(p progress, in *stepInput) progress {
 		p.Serving, p.LimitedBy = p.admitted(), ""
 		p.Rate.Since, p.Rate.From = p.Age, p.Serving
 	}
+	p.Lapse = p.Lapse.follow(&p, in.lapses, elapsed)
 	p.expire(in.limits.Stay)
 	return p
 }
@@ -136,7 +144,8 @@ func step(p progress, in *stepInput) progress {
 // few visitors writes little.
 func (p *progress) matters(next *progress) bool {
 	return next.LimitedBy != "" || p.LimitedBy != "" || p.Hold > 0 || next.Clock < p.Clock || next.Serving != p.Serving ||
-		next.Early != p.Early || !next.Started.Equal(p.Started) || next.Handled != p.Handled || !slices.Equal(next.Checkpoints, p.Checkpoints)
+		next.Early != p.Early || !next.Started.Equal(p.Started) || next.Handled != p.Handled || !slices.Equal(next.Checkpoints, p.Checkpoints) ||
+		next.Lapse.On != p.Lapse.On || next.Lapse.From != p.Lapse.From
 }
 
 // start shuffles all who wait.
@@ -174,7 +183,7 @@ func (p *progress) admit(in *stepInput, elapsed time.Duration, congested bool) {
 		p.Serving, limitedBy = max(most, before), "active"
 	}
 	if limitedBy == "active" {
-		// Until sales show that places come free sooner, each takes a whole stay.
+		// Until sales or lapses show that places come free sooner, each takes a whole stay.
 		used = min(used, float64(in.limits.Active)/in.limits.Stay.Seconds())
 		if in.spent == 0 {
 			p.Pace = min(p.Pace, used)

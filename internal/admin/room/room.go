@@ -28,11 +28,9 @@ type Config struct {
 	Unit, Name string
 	Limits     Limits
 	// Login and Page may be nil. They are as in processingunit.RoomOptions.
-	Login func(*http.Request) (user string, err error)
-	Page  func(w http.ResponseWriter, r *http.Request, p Place)
-	// PerAddress is how many places in the queue one address gets in an hour.
-	PerAddress int
-	Proxies    Proxies
+	Login   func(*http.Request) (user string, err error)
+	Page    func(w http.ResponseWriter, r *http.Request, p Place)
+	Proxies Proxies
 	// Runs is how many requests the process runs at a time.
 	Runs int
 }
@@ -44,11 +42,13 @@ type Room struct {
 	log    *slog.Logger
 
 	// Only the loop replaces these, once it runs.
-	store    atomic.Pointer[store]
-	snapshot atomic.Pointer[snapshot]
+	store     atomic.Pointer[store]
+	snapshot  atomic.Pointer[snapshot]
+	byAddress atomic.Pointer[addressLimits]
 
 	rounds      rounds
 	meter       meter
+	collections collections
 	epoch       time.Time
 	lastRequest atomic.Int64 // since epoch
 	woken       atomic.Int64 // the first request after an idle time, since epoch
@@ -56,9 +56,8 @@ type Room struct {
 	loginLogged atomic.Int64 // the last failure of Login that was logged, in seconds since epoch
 	proxyLogged sync.Once
 
-	byAddress    *limiter[[16]byte]
-	lookups      *limiter[[16]byte] // by address, or by login
 	byUser       *limiter[uint64]
+	loginLookups *limiter[uint64]
 	byTicket     *limiter[int64]
 	placeLookups *limiter[int64] // by position
 
@@ -73,9 +72,8 @@ func New(c *Config) *Room {
 	return &Room{
 		config: *c, cookie: cookieName(c.Unit, c.Name), epoch: time.Now().Add(-idleAfter), ended: make(chan struct{}),
 		rounds: rounds{wake: make(chan struct{}, 1)}, meter: meter{best: map[string]bestTime{}},
-		byAddress: newLimiter[[16]byte](c.PerAddress, time.Hour), byUser: newLimiter[uint64](placesPerUser, time.Hour),
-		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod), lookups: newLimiter[[16]byte](max(c.PerAddress, minLookups), time.Hour),
-		placeLookups: newLimiter[int64](lookupsPerPlace, time.Hour),
+		byUser: newLimiter[uint64](placesPerUser, time.Hour), loginLookups: newLimiter[uint64](loginLookups, time.Minute),
+		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod), placeLookups: newLimiter[int64](lookupsPerPlace, time.Hour),
 	}
 }
 
@@ -97,9 +95,10 @@ func (r *Room) open(ctx context.Context, g *grid.Grid) error {
 	if s.settings, err = st.settings.Read(ctx, st.key); err != nil {
 		return err
 	}
-	if s.progress, err = st.count(ctx, 0, 0, false); err != nil {
+	if s.progress, err = st.count(ctx, report{}); err != nil {
 		return err
 	}
+	r.followPerAddress(&s.settings)
 	r.store.Store(st)
 	r.snapshot.Store(&s)
 	return nil
@@ -135,7 +134,7 @@ func (r *Room) Spend(tx *grid.Tx, text string) error {
 	if p := &r.current(context.Background()).progress; t.room != p.ID || t.number < p.Expired {
 		return ErrInvalid
 	}
-	spent := ticketEntry{Key: fmt.Sprintf("%x/%d", t.room, t.number), Room: t.room, Position: t.number}
+	spent := ticketEntry{Key: turn{t.room, t.number}.spentKey(), Room: t.room, Position: t.number}
 	switch _, err := st.tickets.In(tx).Read(spent.Key); {
 	case err == nil:
 		return ErrSpent

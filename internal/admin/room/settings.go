@@ -33,6 +33,8 @@ type Limits struct {
 	PerMinute int64         `grid:"per_minute"`
 	Active    int64         `grid:"active"`
 	Stay      time.Duration `grid:"stay"`
+	// PerAddress is how many places one address gets from a process in an hour. A program of 0.7.0 declares none.
+	PerAddress int64 `grid:"per_address"`
 }
 
 // Check reports a limit that is out of range.
@@ -48,10 +50,11 @@ func (l *Limits) Check() error {
 
 // overrides are the limits that the operator has set. They outlast deployments.
 type overrides struct {
-	Opens     *time.Time     `grid:"opens,omitempty"`
-	PerMinute *int64         `grid:"per_minute,omitempty"`
-	Active    *int64         `grid:"active,omitempty"`
-	Stay      *time.Duration `grid:"stay,omitempty"`
+	Opens      *time.Time     `grid:"opens,omitempty"`
+	PerMinute  *int64         `grid:"per_minute,omitempty"`
+	Active     *int64         `grid:"active,omitempty"`
+	Stay       *time.Duration `grid:"stay,omitempty"`
+	PerAddress *int64         `grid:"per_address,omitempty"`
 }
 
 // settings is the entry of a room that the application and the operator write. It is apart from progress, so that a
@@ -78,10 +81,11 @@ func (s *settings) closure() closure { return cmp.Or(s.ByOperator, s.ByProgram) 
 
 func (s *settings) limits() Limits {
 	return Limits{
-		Opens:     *cmp.Or(s.Set.Opens, &s.Declared.Opens),
-		PerMinute: *cmp.Or(s.Set.PerMinute, &s.Declared.PerMinute),
-		Active:    *cmp.Or(s.Set.Active, &s.Declared.Active),
-		Stay:      *cmp.Or(s.Set.Stay, &s.Declared.Stay),
+		Opens:      *cmp.Or(s.Set.Opens, &s.Declared.Opens),
+		PerMinute:  *cmp.Or(s.Set.PerMinute, &s.Declared.PerMinute),
+		Active:     *cmp.Or(s.Set.Active, &s.Declared.Active),
+		Stay:       *cmp.Or(s.Set.Stay, &s.Declared.Stay),
+		PerAddress: *cmp.Or(s.Set.PerAddress, &s.Declared.PerAddress),
 	}
 }
 

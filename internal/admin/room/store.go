@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
 const (
@@ -31,12 +34,16 @@ type progressEntry struct {
 
 func (e *progressEntry) progress() progress { return progress{e.counters, e.Front} }
 
-// ticketEntry is a spent ticket, or the room's secret.
+// ticketEntry is a spent ticket, a collected admission, the place of a login, or the room's secret.
 type ticketEntry struct {
 	Key      string `grid:"key,key"`
-	Room     int64  `grid:"room"`
+	Room     int64  `grid:"room"` // only of a spent ticket, since 0.7.0 counts every entry that has it as one
 	Position int64  `grid:"position,ordered"`
 	Secret   []byte `grid:"secret,omitempty"`
+	// Collected is the room of a collected admission.
+	Collected int64 `grid:"collected,omitempty"`
+	// Number is the place of a login. It is nil while that is being drawn.
+	Number *int64 `grid:"number,omitempty"`
 }
 
 // WorkerRules returns what a worker needs for a room in a secured grid.
@@ -68,11 +75,12 @@ type store struct {
 	key     string
 	tickets *grid.Space[ticketEntry]
 	secret  secret
+	counts  *hosting.RoomCounts
 }
 
 // openStore creates what is missing of a room, and records the limits that the program declares.
 func openStore(ctx context.Context, g *grid.Grid, c *Config) (_ *store, err error) {
-	s := &store{g: g, key: settingsKey(c.Unit, c.Name)}
+	s := &store{g: g, key: settingsKey(c.Unit, c.Name), counts: engine.Host(g).Room(c.Unit, c.Name)}
 	if s.entries, err = openEntries(ctx, g); err != nil {
 		return nil, err
 	}
@@ -107,13 +115,16 @@ func randomInt() int64 {
 }
 
 // count adds to the counters of the room, and returns its progress afterwards.
-func (s *store) count(ctx context.Context, drawn, writes int64, congested bool) (progress, error) {
-	if drawn+writes == 0 && !congested {
+func (s *store) count(ctx context.Context, r report) (progress, error) {
+	if r == (report{}) {
 		e, err := s.progress.Read(ctx, s.key+progressSuffix)
 		return e.progress(), err
 	}
-	parts := []grid.ChangePart{grid.Add("drawn", drawn), grid.Add("writes", writes)}
-	if congested {
+	parts := []grid.ChangePart{grid.Add("drawn", r.drawn), grid.Add("tracked", r.drawn), grid.Add("writes", r.writes)}
+	if r.refused > 0 {
+		parts = append(parts, grid.Add("refused", r.refused), grid.Set("refused_address", r.lastRefused.String()))
+	}
+	if r.congested {
 		parts = append(parts, grid.Add("congested", 1))
 	}
 	changed, err := s.progress.Change(ctx, s.key+progressSuffix, parts...)
@@ -139,9 +150,12 @@ func (s *store) advance(ctx context.Context, set *settings, p *progress) (progre
 }
 
 func (s *store) stepInput(ctx context.Context, set settings, p *progress) (_ *stepInput, err error) {
-	var spent int64
+	var spent, lapsed int64
 	if set.limits().Active > 0 {
 		if spent, err = s.tickets.Count(ctx, grid.Where("position >= ? and room = ?", p.Expired, p.ID)); err != nil {
+			return nil, err
+		}
+		if lapsed, err = s.countLapsed(ctx, p); err != nil {
 			return nil, err
 		}
 		// The sale that has freed a place may also have closed the room.
@@ -150,6 +164,13 @@ func (s *store) stepInput(ctx context.Context, set settings, p *progress) (_ *st
 		}
 	}
 	clock, err := s.g.Clock(ctx, 0)
-	wall := s.g.Wall()
-	return &stepInput{limits: set.limits(), phase: set.phase(p, wall), early: set.early(p, wall), clock: time.Duration(clock), spent: spent, seed: randomInt()}, err
+	wall, limits := s.g.Wall(), set.limits()
+	return &stepInput{
+		limits: limits, phase: set.phase(p, wall), early: set.early(p, wall), clock: time.Duration(clock), spent: spent + lapsed, seed: randomInt(),
+		lapses: limits.Active > 0 && limits.Stay > collectWithin && hasLevel(s.g),
+	}, err
 }
+
+// hasLevel reports whether all members keep one place for a login, record who has collected an admission, and follow the
+// operator's PerAddress. Workers may still be older.
+func hasLevel(g *grid.Grid) bool { return engine.Router(g).State().Level >= space.LevelIndexChecks }

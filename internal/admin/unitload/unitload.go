@@ -49,7 +49,7 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 	l := loads.Units[unit]
 	s := Signal{
 		Load: autoscale.Load{
-			Running: l.Running, Waiting: l.Waiting, Rejected: l.Rejected, Completed: l.Completed + l.JobRate,
+			Running: l.Running, Waiting: l.Waiting, Rejected: l.Rejected, Completed: l.Completed + l.JobRate + l.RoomRate, RoomRate: l.RoomRate,
 			Duration: l.Duration().Seconds(), CPU: l.CPU, Jobs: l.Jobs,
 			MethodLimit: string(l.MethodLimit), MethodAdvice: methodAdvice(l.MethodLimit),
 		},

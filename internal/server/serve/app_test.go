@@ -53,6 +53,10 @@ func startShop(t *testing.T, name, app string, args ...string) (ready, stop func
 	processingunit.Service[string, string]{Unit: "shop", Name: "load"}.Handle(u, func(ctx context.Context, s string) (string, error) {
 		return s + " " + name + " " + processingunit.RequestID(ctx), nil
 	})
+	return startUnit(t, u, name, app, args...)
+}
+
+func startUnit(t *testing.T, u *processingunit.Unit, name, app string, args ...string) (ready, stop func()) {
 	c := (&serve.Program{Process: serve.Process{Out: io.Discard}, Units: []*processingunit.Unit{u}}).Command()
 	c.SetArgs(append(args, "--name", name, "--app", app))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -17,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
+	"github.com/spacegrid/spacegrid/internal/admin/room"
 	"github.com/spacegrid/spacegrid/internal/admin/unitstore"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/network/cert"
@@ -250,6 +251,9 @@ func (p *Process) monitor(ctx context.Context, g *grid.Grid) (stop func()) {
 	})
 	m.WatchUnits(func(ctx context.Context) ([]overview.Unit, error) {
 		return unitstore.Units(hosting.WithOptions(ctx, hosting.Options{Uncounted: true}), g)
+	})
+	m.WatchRooms(func(ctx context.Context) ([]overview.Room, error) {
+		return room.Overview(hosting.WithOptions(ctx, hosting.Options{Uncounted: true}), g)
 	})
 	watching, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

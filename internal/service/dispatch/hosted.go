@@ -68,6 +68,7 @@ type Hosted struct {
 	stopping   bool
 	readySince time.Time
 	jobs       trend
+	rooms      trend
 	streams    int // open ones
 	detached   int // handlers of streams that run without a slot
 }
@@ -203,6 +204,7 @@ func (h *Hosted) instance() Instance {
 		in.MethodRates = h.spec.Methods.rates(now, in.Rates)
 	}
 	in.JobRate = h.jobs.rate(now, float64(in.Jobs.Completed), window)
+	in.RoomRate = h.rooms.rate(now, float64(in.RoomAnswers), window)
 	age, err := h.ready()
 	if in.ViewAge = age.Seconds(); errors.Is(err, errStopping) {
 		in.State = Stopping

@@ -31,6 +31,8 @@ type Load struct {
 	Jobs      int        `json:"jobs"`      // due or claimed
 	JobRate   float64    `json:"job_rate"`  // completed per second
 	Instances []Instance `json:"instances"` // members first, then by name
+	// RoomRate sums that of the instances.
+	RoomRate float64 `json:"room_rate,omitempty"`
 	// MethodLimit is empty unless the unit's methods may run on workers, and more of those would not help.
 	MethodLimit MethodLimit `json:"method_limit,omitempty"`
 	// Functions sums those of the instances, by kind and name.
@@ -89,6 +91,8 @@ type Instance struct {
 	ViewAge   float64  `json:"view_age"` // of its oldest view, in seconds
 	JobRate   float64  `json:"job_rate"`
 	JobSpaces []string `json:"job_spaces,omitempty"`
+	// RoomRate is Totals.RoomAnswers per second.
+	RoomRate float64 `json:"room_rate,omitempty"`
 	// MethodRates is nil unless the instance is a member, and the unit's methods may run on workers.
 	MethodRates *MethodRates `json:"method_rates,omitempty"`
 	Totals
@@ -102,6 +106,8 @@ type Totals struct {
 	Calls   Counts `json:"calls"`   // of services and routes
 	Jobs    Counts `json:"jobs"`
 	Methods Counts `json:"methods"`
+	// RoomAnswers are the requests that waiting rooms have answered in place of their routes.
+	RoomAnswers uint64 `json:"room_answers,omitempty"`
 }
 
 // Counts are runs by outcome. Each run is in one of them.
@@ -247,7 +253,7 @@ func sum(reports []memberReport) Loads {
 		var spaces []string
 		for _, in := range load.Instances {
 			load.CPU, load.Jobs, load.JobRate = load.CPU+in.scalableCPU(), load.Jobs+in.Claimed, load.JobRate+in.JobRate
-			spaces = append(spaces, in.JobSpaces...)
+			load.RoomRate, spaces = load.RoomRate+in.RoomRate, append(spaces, in.JobSpaces...)
 		}
 		slices.Sort(spaces)
 		for _, space := range slices.Compact(spaces) {

@@ -225,7 +225,7 @@ func (in *Instance) scalableCPU() float64 {
 	if m == nil || m.Contended+m.Short == 0 {
 		return in.CPU
 	}
-	movable := in.Completed + m.Passed
+	movable := in.Completed + in.RoomRate + m.Passed
 	return max(in.CPU*movable/(movable+m.Contended+m.Short), min(in.CPU, m.Own))
 }
 

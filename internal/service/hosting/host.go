@@ -36,6 +36,7 @@ type Host struct {
 	log      *slog.Logger
 	expected map[string]bool
 	tasks    []*Task
+	rooms    []*RoomCounts
 	stops    []func(context.Context)
 	stopped  bool
 }

@@ -2,7 +2,7 @@ package hosting
 
 import "github.com/spacegrid/spacegrid/internal/service/dispatch"
 
-// Totals adds up the runs of a unit's handlers and jobs.
+// Totals adds up the runs of a unit's handlers and jobs, and the answers of its waiting rooms.
 func (h *Host) Totals(unit string) (all dispatch.Totals) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -18,6 +18,11 @@ func (h *Host) Totals(unit string) (all dispatch.Totals) {
 		case Claim:
 			t.addTo(&all.Jobs)
 			all.Claimed += int(max(t.running.Load()-t.abandoned.Load(), 0))
+		}
+	}
+	for _, r := range h.rooms {
+		if r.Unit == unit {
+			all.RoomAnswers += r.notAdmitted()
 		}
 	}
 	return all

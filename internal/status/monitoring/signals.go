@@ -44,7 +44,7 @@ const (
 // Signals returns the table. Alerts are few because alarms do the thinking: these are what a
 // member that is dead cannot say, and what takes a longer memory than a member has.
 func Signals() []Signal {
-	const minute, member = time.Minute, "{{instance}}"
+	const minute, member, room = time.Minute, "{{instance}}", "{{unit}}/{{room}}"
 	p99 := func(histogram, matchers, by string) string {
 		return fmt.Sprintf("histogram_quantile(0.99, sum by (job, %s, le) (rate(%s_bucket{JOB%s}[WINDOW])))", by, histogram, matchers)
 	}
@@ -109,6 +109,16 @@ func Signals() []Signal {
 		{"Capacity", "Disk in use", "percentunit", member, `1 - spacegrid_disk_free_bytes{JOB} / spacegrid_disk_size_bytes{JOB}`, nil},
 		{"Capacity", "Entries of the largest spaces, all copies", "short", "{{space}}", `topk(10, sum by (space) (spacegrid_space_entries{JOB}))`, nil},
 		{"Capacity", "Blocked takes and claims", "short", member, `spacegrid_waiting_commands{JOB}`, nil},
+
+		{"Waiting rooms", "Queue", "short", room, `max by (unit, room) (spacegrid_room_waiting_visitors{JOB})`, nil},
+		{"Waiting rooms", "Longest wait", "s", room, `max by (unit, room) (spacegrid_room_wait_seconds{JOB})`, nil},
+		{"Waiting rooms", "Admissions", "ops", room, `max by (unit, room) (rate(spacegrid_room_admitted_total{JOB}[WINDOW]))`, nil},
+		{"Waiting rooms", "Answers", "ops", "{{answer}}", `sum by (answer) (rate(spacegrid_room_answers_total{JOB}[WINDOW]))`, nil},
+
+		{"Workers", "Limit of calls", "short", member, `spacegrid_worker_limit_calls{JOB}`, nil},
+		{"Workers", "Calls at the members", "short", member, `spacegrid_worker_running_calls{JOB}`, nil},
+		{"Workers", "Calls that wait", "short", member, `spacegrid_worker_waiting_calls{JOB}`, nil},
+		{"Workers", "Calls refused", "ops", member, `rate(spacegrid_worker_refused_total{JOB}[WINDOW])`, nil},
 
 		{"Views", "Age of the oldest view", "s", "{{space}}", `max by (space) (spacegrid_view_age_seconds{JOB})`, nil},
 		{"Views", "Size as a share of the maximum", "percentunit", "{{space}}", `max by (space) (spacegrid_view_bytes{JOB} / spacegrid_view_max_bytes{JOB})`, nil},

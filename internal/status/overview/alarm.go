@@ -50,6 +50,7 @@ func Kinds() []Kind {
 		{"memory-high", true, 5 * minute, "A member's memory is near its limit", eachMember(memoryHigh)},
 		{"certificate-trouble", true, 15 * minute, "A certificate expires soon, or its new files were rejected", eachMember(certificateTrouble)},
 		{"overloaded", false, minute, "A member refuses requests that it cannot answer in time", eachMember(overloaded)},
+		{"room-refusing", false, 2 * minute, "A waiting room refuses visitors because their address has taken too many places", roomRefusing},
 		{"standby-behind", false, minute, "A standby site or its backup lags, or the site could not take over", standbyBehind},
 		{"sink-away", false, 5 * minute, "A sink is failing", eachSink(sinkAway)},
 		{"sink-refused", false, 5 * minute, "A sink has rejected changes, or its table has rows that it did not write", eachSink(sinkRefused)},

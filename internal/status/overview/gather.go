@@ -25,6 +25,7 @@ type past struct {
 	alarms       alarms
 	logged       map[string]uint64 // the last line that has been fetched of each member's log
 	adopted      bool              // another member has been asked for its history
+	rooms        []Room            // as they were last read
 }
 
 // gather makes a view. Others wait for it too, so it does not end with whoever has asked.
@@ -43,6 +44,7 @@ func (m *Monitor) gather() *View {
 		})
 	}
 	asking.Go(func() { m.readUnits(ctx, v) })
+	asking.Go(func() { m.readRooms(ctx, v) })
 	asking.Wait()
 	m.keepLines(v, lines)
 	v.sum(m.past.compare(v))

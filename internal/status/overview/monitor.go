@@ -56,6 +56,7 @@ type Monitor struct {
 	view    *Rationed[*View]
 	members atomic.Int64 // in the last view
 	units   atomic.Pointer[UnitSource]
+	rooms   atomic.Pointer[RoomSource]
 	log     *events // of this member
 	events  events  // of all
 	history history

@@ -101,6 +101,7 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 	}
 	maps.Copy(conditions, viewConditions)
 	maps.Copy(conditions, unitConditions)
+	conditions["room-refusing room shop/sale"] = withRefusingRoom
 	maps.Copy(conditions, jobConditions)
 	tried := map[string]bool{}
 	for want, bring := range conditions {

@@ -30,6 +30,7 @@ type View struct {
 	Sinks      []Sink      `json:"sinks"`
 	Readers    []Reader    `json:"readers,omitempty"`
 	Units      []Unit      `json:"units,omitempty"`
+	Rooms      []Room      `json:"-"`
 	Site       *Site       `json:"site,omitempty"` // nil without standby sites
 	// Queues and Schedules are absent below level 10, and while no replica of some group answers.
 	Queues    []Queue             `json:"queues,omitempty"`

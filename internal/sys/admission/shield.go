@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -25,6 +26,8 @@ const (
 //
 // All methods may be called concurrently. A nil Shield admits everything.
 type Shield struct {
+	refused atomic.Uint64
+
 	mu       sync.Mutex
 	limit    shieldLimit
 	queues   [origins]list.List // of *shieldWaiter, oldest first
@@ -83,6 +86,7 @@ func (s *Shield) Enter(ctx context.Context) (Permit, error) {
 		permit = s.await(ctx, w)
 	}
 	if permit.shield == nil {
+		s.refused.Add(1)
 		return permit, ErrThrottled
 	}
 	if m != nil {

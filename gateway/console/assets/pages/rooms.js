@@ -29,6 +29,7 @@ function Limits({ room, set, onClose }) {
       <form class="stack" onSubmit=${submitted(save)}>
         <label><span>Admissions a minute; 0 leaves it to the load</span><input name="per_minute" type="number" min="0" required defaultValue=${room.per_minute} /></label>
         <label><span>Active visitors; 0 is no limit</span><input name="active" type="number" min="0" required defaultValue=${room.active} /></label>
+        <label><span>Places for one address in an hour</span><input name="per_address" type="number" min="1" required=${room.per_address > 0} defaultValue=${room.per_address || ''} /></label>
         <label><span>Stay, in seconds</span><input name="stay_seconds" type="number" min="1" step="any" required defaultValue=${room.stay_seconds} /></label>
         <label><span>Start, at which all who wait are shuffled</span><input name="opens" type="datetime-local" step="1" defaultValue=${local(room.opens)} /></label>
         <${Failure} error=${error} />
@@ -74,6 +75,7 @@ export function Rooms({ unit }) {
       ['Waiting', (r) => count(r.waiting), 'number'],
       ['Longest wait', (r) => (r.wait_seconds ? seconds(r.wait_seconds) : '–'), 'number'],
       ['Admitted', (r) => count(r.admitted), 'number'],
+      ['Refused by address', (r) => html`${count(r.refused)}<small>${r.refused_address}</small>`, 'number'],
       ['Allowed a minute', (r) => html`${count(r.rate_per_minute)}<small>${LIMITED_BY[r.limited_by]}</small>`, 'number'],
       ['Limit a minute', (r) => limit(r.per_minute), 'number dim'],
       ['Limit of active', (r) => limit(r.active), 'number dim'],

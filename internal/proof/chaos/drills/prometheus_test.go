@@ -28,7 +28,7 @@ func TestAlerts(t *testing.T) {
 	backup := "file://" + t.TempDir()
 	s.run("spacegrid backup add dr --interval 1s --site east --to " + backup + " && spacegrid backup now dr")
 	s.beside("standby", s.Binary(), "serve", "--dir", t.TempDir(), "--site", "west", "--standby-of", backup, "--resp", "-", "--http", "-")
-	p := s.prometheus("1s")
+	p := s.prometheus("1s", s.queueVisitors())
 	s.write("tests.yml", monitoring.RuleTests(s.published("alerts.yml")))
 	t.Log(s.run("promtool check rules " + s.published("alerts.yml") + "; promtool test rules tests.yml"))
 	metrics, err := s.send(http.MethodGet, s.url(0, "/metrics"), "")
@@ -72,14 +72,17 @@ func (s *stage) write(name string, content []byte) string {
 	return path
 }
 
-// scraper is a Prometheus that has the alert rules and scrapes all members.
+// scraper is a Prometheus that has the alert rules and scrapes all members, and some workers.
 type scraper struct {
 	*stage
 	addr string
 }
 
-func (s *stage) prometheus(every string) scraper {
+func (s *stage) prometheus(every string, workers ...string) scraper {
 	var targets []string
+	for _, addr := range workers {
+		targets = append(targets, `"`+addr+`"`)
+	}
 	for _, m := range s.All() {
 		targets = append(targets, `"`+m.Flag("--http")+`"`)
 	}

@@ -191,6 +191,7 @@ var troubles = map[string]func(*testing.T) trouble{
 	},
 	"query-partial": queryPartial,
 	"index-missing": indexMissing,
+	"room-refusing": roomRefusing,
 	"table-misfit":  tableMisfit,
 	"reader-reloaded": func(t *testing.T) trouble {
 		s, _ := stock(t)
