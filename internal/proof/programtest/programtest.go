@@ -49,6 +49,8 @@ var programs = map[string]source{
 	"tarantool":       {pkg: "tarantool"},
 
 	"chromium":      {pkg: "chromium", optional: true},
+	"haproxy":       {pkg: "haproxy", optional: true},
+	"nginx":         {pkg: "nginx", optional: true},
 	"prometheus":    {pkg: "prometheus", optional: true},
 	"valkey-server": {pkg: "valkey-server", optional: true},
 }

@@ -5,9 +5,11 @@ package crowd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
@@ -17,6 +19,9 @@ import (
 
 // asShop is the argument with which the test's program is a member or a worker.
 const asShop = "shop"
+
+// proxiesVariable has the shop's trusted proxies, separated by spaces.
+const proxiesVariable = "CROWD_PROXIES"
 
 type show struct {
 	Name string `grid:"name,key"`
@@ -39,11 +44,15 @@ var (
 	errSoldOut = processingunit.Refusal("sold-out")
 )
 
-// newShop has a room with the default settings.
+// newShop has a room with the default settings, except for the proxies.
 func newShop() *processingunit.Unit {
+	var options processingunit.RoomOptions
+	if proxies := os.Getenv(proxiesVariable); proxies != "" {
+		options.TrustedProxies = strings.Fields(proxies)
+	}
 	u := processingunit.NewWith("shop", processingunit.Config{MethodsOnWorkers: true})
 	shows, sales := processingunit.Space[show](u, "shows"), processingunit.Space[sale](u, "sales")
-	room := processingunit.WaitingRoom(u, "sale", processingunit.RoomOptions{})
+	room := processingunit.WaitingRoom(u, "sale", options)
 	buy.Handle(u, func(_ context.Context, tx *grid.Tx, o order) (sale, error) {
 		s, err := shows.In(tx).Change(o.Show, grid.Add("left", -1).Min(0))
 		if errors.Is(err, grid.ErrRange) {
@@ -59,6 +68,10 @@ func newShop() *processingunit.Unit {
 		return "", nil
 	})
 	u.HTTP("GET /{$}", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	u.HTTP("GET /seats", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Cache-Control", "public, max-age=600")
+		fmt.Fprintln(w, "seats")
+	}))
 	return u
 }
 

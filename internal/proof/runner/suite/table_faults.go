@@ -84,7 +84,12 @@ func faults() []Suite {
 		{
 			Name: "crowd", About: "100,000 visitors queue for 5,000 seats, while a worker and the leader are killed",
 			Kind: Long, Quiet: true, Usual: 2 * minute,
-			steps: runs(proof(chaos+"crowd", "", uncached+"-crowd.visitors=100000 -crowd.seats=5000 -crowd.arrive=10s")),
+			steps: runs(proof(chaos+"crowd", "^TestCrowd$", uncached+"-crowd.visitors=100000 -crowd.seats=5000 -crowd.arrive=10s")),
+		},
+		{
+			Name: "crowd-proxies", About: "5,000 visitors and one who forges addresses queue through two proxies with caches, and buy",
+			Kind: Long, Needs: []Need{haproxy, nginx}, Cores: Computes, Usual: 2 * minute,
+			steps: runs(proof(chaos+"crowd", "^TestBehindProxies$", uncached+"-crowd.proxied=5000")),
 		},
 		{
 			Name: "timers", About: "a million timers fire once each, 5,000 a second, while the leader is killed; prints how late they are",

@@ -47,11 +47,11 @@ func applications() []Suite {
 			),
 		},
 		{
-			Name: "waiting-page", About: "in a browser, a visitor of the shop of `spacegrid new` waits, reloads, is admitted and buys",
+			Name: "waiting-page", About: "in a browser, a visitor of the shop of `spacegrid new` waits, reloads, is admitted and buys, also in a frame of another site",
 			Kind: Long, Needs: []Need{node, chromium}, Cores: OneCore, Usual: 2 * minute, Builds: []string{browserTools, Binary},
 			steps: runs(
 				sh(`$(GO) build -o bin/starter ./cmd/spacegrid/internal/scaffold/starter`),
-				proof(chaos+"pages", "^TestAVisitorWaits$", `-count=1 -timeout 20m -starter "$PWD/bin/starter"`),
+				proof(chaos+"pages", "^TestAVisitorWaits", `-count=1 -timeout 20m -starter "$PWD/bin/starter"`),
 			),
 		},
 		{

@@ -32,7 +32,8 @@ async function arrive() {
 }
 
 /** The page also reloads by itself, which aborts a reload that is under way. */
-const reload = (page) => page.reload().catch((error) => (/ERR_ABORTED|interrupted by another/.test(error.message) ? reload(page) : Promise.reject(error)));
+const ABORTED = /ERR_ABORTED|interrupted by another|Not attached to an active page/;
+const reload = (page) => page.reload().catch((error) => (ABORTED.test(error.message) ? reload(page) : Promise.reject(error)));
 const position = async (page) => Number((await page.innerText('h1')).match(/^You are number (\d+) in the queue/)[1]);
 const buy = (page, product) => page.click(`button:has-text("${product}")`);
 const row = (page, sku, status) => page.waitForSelector(`tr:has(td:text-is("${sku}")):has(td:text-is("${status}"))`);
