@@ -3,11 +3,11 @@ package processingunit
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -87,9 +87,6 @@ func (u *Unit) begin() error {
 	return nil
 }
 
-// refusalCode is the syntax of a code, which must be a single word in every protocol.
-var refusalCode = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
-
 // Refusal returns a sentinel error that a handler and its callers share:
 //
 //	var ErrSoldOut = processingunit.Refusal("sold-out")
@@ -98,7 +95,7 @@ var refusalCode = regexp.MustCompile(`^[a-z][a-z0-9-]{0,63}$`)
 // and other clients receive the code. Refusal panics unless the code is a lower-case letter
 // followed by at most 63 lower-case letters, digits and hyphens.
 func Refusal(code string) error {
-	if !refusalCode.MatchString(code) {
+	if !errcode.IsValid(code) {
 		panic(fmt.Sprintf("processingunit: %q is no code of a refusal, as sold-out is", code))
 	}
 	return &grid.HandlerError{Code: code, Message: code}

@@ -65,11 +65,12 @@ func (u *Unit) AllowOrigins(origins ...string) {
 }
 
 func (u *Unit) routeConfig(pattern, unit, name string, refusals RefusalSet, method bool) jsonroute.Config {
+	ofFunction, ofLogin := refusals.Codes()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return jsonroute.Config{
 		Pattern: pattern, Unit: unit, Name: name, Origins: u.origins, Strict: u.config.RefuseUnknownFields, Method: method, Report: noteCause,
-		Refusals: splitCodes(refusals.ofFunction), LoginRefusals: splitCodes(refusals.ofLogin),
+		Refusals: ofFunction, LoginRefusals: ofLogin,
 		Transient: func(err error) bool { return engine.Host(u.Grid()).Dispatcher().TransientCode(err) != "" },
 	}
 }

@@ -79,7 +79,7 @@ func (u *Unit) describe(handles bool) (handlers func() []catalog.Handler, keys m
 			if s.key != nil {
 				h.KeyField = gocodec.RoutingName(s.request, grid.Key)
 			}
-			h.Refusals = s.refusals.portCodes()
+			h.Refusals = portCodes(s.refusals)
 			h.Request = gocodec.RequestSchema(s.request, h.KeyField)
 			all = append(all, h)
 		}

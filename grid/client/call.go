@@ -14,6 +14,8 @@ import (
 // callers can declare it without importing package grid.
 type Method[Request, Response any] struct {
 	Unit, Name string
+	// Refusals are those that its handler returns. They are optional, and only describe it to other languages.
+	Refusals RefusalSet
 }
 
 // Call sends a request and returns the response: see [Grid.Call].
@@ -41,6 +43,8 @@ type Service[Request, Response any] struct {
 	// Idempotent says that running a call twice does no harm. A call whose instance fails is then retried
 	// on another. Otherwise a call runs at most once, and its caller gets ErrIndeterminate.
 	Idempotent bool
+	// Refusals are those that its handler returns. They are optional, and only describe it to other languages.
+	Refusals RefusalSet
 }
 
 // Call sends a request and returns the response: see [Grid.Call].

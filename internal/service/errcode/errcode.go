@@ -88,6 +88,32 @@ func OfOutcome(c space.Code) string {
 	return ""
 }
 
+// OfDeclared returns the code under which a function declares an outcome or a kind of violation, and "" for any other error.
+func OfDeclared(err error) string {
+	switch {
+	case errors.Is(err, space.ErrDuplicate):
+		return Prefix + "duplicate"
+	case errors.Is(err, space.ErrForeignKey):
+		return Prefix + "foreign-key"
+	case errors.Is(err, space.ErrCheck):
+		return Prefix + "check"
+	}
+	for _, o := range outcomes {
+		if errors.Is(err, o.err) {
+			return o.code
+		}
+	}
+	return ""
+}
+
+// maxCodeBytes limits the code of an application's refusal.
+const maxCodeBytes = 64
+
+// IsValid reports whether an application may use a code, which must be a single word in every protocol.
+func IsValid(code string) bool {
+	return code != "" && len(code) <= maxCodeBytes && code[0] >= 'a' && code[0] <= 'z' && strings.Trim(code, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
+}
+
 // IsOwn reports whether a code is the grid's, so that the message is not the application's answer.
 func IsOwn(code string) bool {
 	return code == Panic || code == Timeout || strings.HasPrefix(code, Prefix)

@@ -2,7 +2,6 @@ package jsonroute
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -22,16 +21,6 @@ var (
 	methodCodes = []string{"id-reused", "undone"}
 	ticketCodes = []string{"ticket-spent", "ticket-invalid"}
 )
-
-// OutcomeCode returns the code with which a route answers an error such as grid.ErrDuplicate, or "" if it has none.
-func OutcomeCode(err error) string {
-	for _, o := range outcomes {
-		if errors.Is(err, o.err) {
-			return o.code
-		}
-	}
-	return ""
-}
 
 // Describe returns the route for an OpenAPI document. guarded says that a waiting room is before it.
 func (rt *Route) Describe(guarded bool) catalog.Route {
