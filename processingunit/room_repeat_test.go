@@ -136,6 +136,37 @@ func TestRoomRepeatsTheFirstAnswer(t *testing.T) {
 	})
 }
 
+// A repeat that was looked up in vain while its first attempt had not committed still gets that answer.
+func TestRoomRepeatsALateAnswer(t *testing.T) {
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		const sale = `{"show":"gala"}`
+		u, g := newTypedBoxOffice(new(atomic.Int64)), c.Dial()
+		c.Deploy(func() *processingunit.Unit { return u })
+		admission := newVisitor(0).ask(u, "GET /body").response.Header().Get(room.Header)
+		setRoom(t, g, room.Change{Paused: new(true)})
+		_, place := postPurchase(t, u, "ann", "", sale)
+		for range 10 {
+			if got, _ := postPurchase(t, u, "ann", place, sale); !strings.HasPrefix(got, "429") {
+				t.Fatalf("before the purchase: %s", got)
+			}
+		}
+		for _, ticket := range []string{admission, place} {
+			if got, _ := postPurchase(t, u, "ann", ticket, sale); got != "200 1" {
+				t.Fatalf("got %s", got)
+			}
+		}
+
+		// A flood takes the spare lookups, but not those of a closed room.
+		setRoom(t, g, room.Change{Closed: new(true)})
+		for i := range 1000 {
+			postPurchase(t, u, fmt.Sprint(i), "", sale)
+		}
+		if got, _ := postPurchase(t, u, "ann", place, sale); got != "200 1" {
+			t.Errorf("in the closed room: %s", got)
+		}
+	})
+}
+
 // The response that brings a ticket cannot be cached, and later ones are the handler's business.
 func TestRoomKeepsTicketsOutOfCaches(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {

@@ -29,6 +29,9 @@ const (
 	minLookups = 100
 	// lookupsPerPlace is that number for a visitor who holds a place, and repeats the request until it is admitted.
 	lookupsPerPlace = 3
+	// spareLookups is how many a process makes in a second for those who have used up their own. So only a flood keeps a repeat
+	// from its answer.
+	spareLookups = 100
 	// While others wait, one ticket is good for requestsPerTicket in each ticketPeriod, so that it cannot admit a crowd.
 	requestsPerTicket = 500
 	ticketPeriod      = 10 * time.Second
@@ -86,7 +89,12 @@ func (r *Room) Admit(w http.ResponseWriter, req *http.Request, replay Replay) bo
 	standing, position := s.judge(&t)
 	if standing != isAdmitted {
 		// That buyer may also have reloaded a page since, and got a new place, or have met a queue that has only just formed.
-		if mayRepeat && replayWithin(r.placeLookups, position, v, replay) {
+		// "Closed" is a final answer, so it has lookups of its own.
+		lookups := r.placeLookups
+		if s.settings.phase(&s.progress, v.store.g.Wall()) == Closed {
+			lookups = r.closedLookups
+		}
+		if mayRepeat && replayWithin(lookups, position, v, replay) {
 			return false
 		}
 		v.answerPlace(s, &t, position)
@@ -217,7 +225,8 @@ func (v *visit) client() (id [16]byte) {
 // replayWithin answers a repeat with its first answer. Each lookup is a request to a member, so those that find nothing
 // count against a limit.
 func replayWithin[Client comparable](limit *limiter[Client], client Client, v *visit, replay Replay) bool {
-	if limit.take(client) > 0 {
+	own := limit.take(client) == 0
+	if !own && v.room.spareLookups.take(struct{}{}) > 0 {
 		return false
 	}
 
@@ -228,7 +237,9 @@ func replayWithin[Client comparable](limit *limiter[Client], client Client, v *v
 	if !replay(v.w, v.r) {
 		return false
 	}
-	limit.refund(client)
+	if own {
+		limit.refund(client)
+	}
 	v.count(hosting.RoomRepeated)
 	return true
 }

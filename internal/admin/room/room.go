@@ -58,8 +58,11 @@ type Room struct {
 
 	byUser       *limiter[uint64]
 	loginLookups *limiter[uint64]
-	byTicket     *limiter[int64]
-	placeLookups *limiter[int64] // by position
+	// closedLookups is placeLookups in a closed room.
+	closedLookups *limiter[int64]
+	spareLookups  *limiter[struct{}]
+	byTicket      *limiter[int64]
+	placeLookups  *limiter[int64] // by position
 
 	// The first request starts the loop, so that a deployment which fails leaves no goroutine.
 	starting sync.Once
@@ -74,6 +77,7 @@ func New(c *Config) *Room {
 		rounds: rounds{wake: make(chan struct{}, 1)}, meter: meter{best: map[string]bestTime{}},
 		byUser: newLimiter[uint64](placesPerUser, time.Hour), loginLookups: newLimiter[uint64](loginLookups, time.Minute),
 		byTicket: newLimiter[int64](requestsPerTicket, ticketPeriod), placeLookups: newLimiter[int64](lookupsPerPlace, time.Hour),
+		closedLookups: newLimiter[int64](lookupsPerPlace, time.Hour), spareLookups: newLimiter[struct{}](spareLookups, time.Second),
 	}
 }
 

@@ -2,12 +2,16 @@ package httproute
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 )
 
 // Private is the Cache-Control with which a gate marks a response that has something of one visitor's, such as a ticket. The
 // handler cannot make that response cacheable. A Set-Cookie alone does not keep it out of a shared cache (RFC 9111, 7.3).
 const Private = "private, no-store"
+
+// cacheHeaders override Cache-Control in some caches, as do all names that end in it.
+var cacheHeaders = []string{"expires", "surrogate-control", "edge-control", "x-accel-expires"}
 
 // privateWriter restores Private before the header is sent.
 type privateWriter struct {
@@ -23,7 +27,7 @@ func (w *privateWriter) restore() {
 	h := w.Header()
 	for name := range h {
 		lower := strings.ToLower(name)
-		if strings.HasSuffix(lower, "cache-control") || lower == "surrogate-control" || lower == "x-accel-expires" || lower == "expires" {
+		if strings.HasSuffix(lower, "cache-control") || slices.Contains(cacheHeaders, lower) {
 			delete(h, name)
 		}
 	}
