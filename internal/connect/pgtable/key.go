@@ -11,7 +11,6 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
-	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // The separator and its escape are those of keys that are imported from files.
@@ -131,7 +130,7 @@ func (t *Type) keyPart(text []byte) []byte {
 		raw, _ := stringOrBytes(value)
 		return raw
 	case kindTimestamp, kindTimestamptz:
-		if at, ok := sqltype.ParseTimestamp(text); ok {
+		if at, ok := parseTimestamp(text); ok {
 			return at.AppendFormat(nil, time.RFC3339Nano)
 		}
 	}

@@ -56,7 +56,8 @@ func copyRows(t *testing.T, conn *pgx.Conn, c *pgtable.Codec) (rows [][][]byte) 
 // Every row becomes a canonical entry that its space accepts, and that converts back to the same row.
 func TestRowsRoundTrip(t *testing.T) {
 	conn := connect(t, pgtabletest.EveryType+`
-		INSERT INTO every_type (id, stamp, instant) VALUES (100, '0044-03-15 12:00 BC', '12345-01-01 00:00+00');
+		INSERT INTO every_type (id, stamp, instant) VALUES (100, '0044-03-15 12:00 BC', '12345-01-01 00:00+00'),
+			(101, '0001-02-29 BC', '0001-01-01 00:00+00 BC');
 		CREATE TABLE every_copy (LIKE every_type)`)
 	c := must(pgtable.NewCodec(must(pgtable.Describe(t.Context(), conn, "every_type")), pgtable.Options{}))
 	def := c.Definition("every")
@@ -84,7 +85,7 @@ func TestRowsRoundTrip(t *testing.T) {
 		must(conn.Exec(t.Context(), "INSERT INTO every_copy VALUES ("+strings.Join(casts, ", ")+")", args...))
 	}
 	var differences int
-	if err := conn.QueryRow(t.Context(), pgtabletest.Differences).Scan(&differences); err != nil || differences != 0 || len(entries) != 10 {
+	if err := conn.QueryRow(t.Context(), pgtabletest.Differences).Scan(&differences); err != nil || differences != 0 || len(entries) != 11 {
 		t.Errorf("%d of %d rows differ: %v", differences, len(entries), err)
 	}
 	for _, tt := range [][3]string{
@@ -93,6 +94,7 @@ func TestRowsRoundTrip(t *testing.T) {
 		{"1", "span", `"P1Y2M-3DT4H5M6.7S"`}, {"1", "padded", `"ab"`}, {"1", "ints", `[[1,2],[3,null]]`}, {"1", "doubled", `2`},
 		{"1", "jb", `{"a":[1,2.5,null,"x"],"b":{"c":true}}`}, {"2", "jb", `{"$json":"null"}`}, {"9", "jb", `null`}, {"2", "d", `"NaN"`},
 		{"2", "stamp", `{"$time":"9999-12-31T23:59:59.999999999Z"}`}, {"3", "d", `{"$float":"-Inf"}`}, {"3", "ints", `"[0:1]={7,8}"`},
+		{"101", "stamp", `{"$time":"0000-02-29T00:00:00Z"}`}, {"101", "instant", `{"$time":"0000-01-01T00:00:00Z"}`},
 	} {
 		field, _ := msgp.Field(entries[tt[0]], tt[1])
 		if got := must(msgp.AppendJSON(nil, field)); string(got) != tt[2] {

@@ -1,6 +1,7 @@
 package pgtable
 
 import (
+	"bytes"
 	"errors"
 	"regexp"
 	"strings"
@@ -9,6 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
+
+// These surround the rest of a date in the year 1 BC.
+const firstYear, beforeChrist = "0001", " BC"
 
 var (
 	infinity, negativeInfinity = sqltype.Infinity, sqltype.NegativeInfinity
@@ -65,5 +69,16 @@ func (t *Type) appendTimeText(dst, value []byte) ([]byte, error) {
 	case t.kind == kindDate:
 		layout = time.DateOnly
 	}
+	if at.Year() == 0 { // PostgreSQL has no year 0, and calls it 1 BC
+		return append(at.AppendFormat(append(dst, firstYear...), layout[len(firstYear):]), beforeChrist...), nil
+	}
 	return at.AppendFormat(dst, layout), nil
+}
+
+// parseTimestamp reads the text form of a timestamp in UTC. It fails outside the years 0 to 9999.
+func parseTimestamp(text []byte) (time.Time, bool) {
+	if bytes.HasPrefix(text, []byte(firstYear)) && bytes.HasSuffix(text, []byte(beforeChrist)) {
+		text = append([]byte("0000"), text[len(firstYear):len(text)-len(beforeChrist)]...)
+	}
+	return sqltype.ParseTimestamp(text)
 }

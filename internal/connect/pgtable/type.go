@@ -151,7 +151,7 @@ func (t *Type) AppendValue(dst, text []byte) ([]byte, error) {
 		}
 		return msgp.AppendBytes(dst, raw), nil
 	case kindTimestamp, kindTimestamptz:
-		if at, ok := sqltype.ParseTimestamp(text); ok {
+		if at, ok := parseTimestamp(text); ok {
 			return msgp.AppendTime(dst, at), nil
 		}
 	case kindJSONB:
