@@ -63,6 +63,8 @@ func (p posting) apply(in grid.TxSpace[parcel]) error {
 		return errorOf(in.Change("p", grid.OrCreate(), grid.Set("grams", p.Grams)))
 	case "search":
 		return errorOf(in.First(grid.Template{"sender": p.Text}))
+	case "like":
+		return errorOf(in.First(grid.Where("label like ?", p.Text)))
 	case "read":
 		return errorOf(in.Read(p.Text))
 	case "insert":
@@ -124,6 +126,7 @@ func TestStatusOfAnErrorIgnoresItsText(t *testing.T) {
 			{"sender", "text", forgedViolation, "422 invalid-value %s"},
 			{"search", "text", "no uuid", "422 invalid-value %s"},
 			{"id", "text", strings.Repeat("k", space.MaxKeyBytes+1), "422 invalid-value %s"},
+			{"like", "text", `\`, "422 invalid-value %s"},
 			{"id", "text", "", "422 invalid-value %s"},
 			{"price", "price", "1.005", "422 invalid-value %s"},
 			{"price", "price", "10000", "422 invalid-value %s"},
@@ -150,6 +153,8 @@ func TestStatusOfAnErrorIgnoresItsText(t *testing.T) {
 				}
 			}
 		}
+		longKey := "POST /relay/" + strings.Repeat("k", space.MaxKeyBytes+1) + " {}"
+		wantAnswer(t, callRoute(t.Context(), units[0], longKey), "422 invalid-value unknown")
 	})
 }
 

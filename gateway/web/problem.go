@@ -112,6 +112,12 @@ func problemOf(err error) *Problem {
 		return problem(codeInterrupted, detail(err))
 	case errors.As(err, &transient) && transient.Loading:
 		return problem(codeLoading, detail(err))
+	case errors.Is(err, grid.ErrHeldBack):
+		p = problem(codeUnavailable, "")
+		p.Message = detail(err)
+		return p
+	case errors.Is(err, grid.ErrOverloaded):
+		return problem(codeOverloaded, "")
 	case errors.Is(err, grid.ErrUnavailable), errors.Is(err, grid.ErrClosed):
 		return problem(codeUnavailable, detail(err))
 	case errors.Is(err, grid.ErrSpaceConflict):

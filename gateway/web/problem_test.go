@@ -53,6 +53,8 @@ func TestProblemOf(t *testing.T) {
 		{fmt.Errorf("%w: %w", grid.ErrIndeterminate, context.DeadlineExceeded), 504, "INDETERMINATE", false, true},
 		{fmt.Errorf("%w: %w", grid.ErrIndeterminate, refused(space.CodeForgotten)), 504, "INDETERMINATE", false, true},
 		{fmt.Errorf("%w: %w", grid.ErrUnavailable, refused(space.CodeBusy)), 503, "UNAVAILABLE", true, false},
+		{fmt.Errorf("sink db: %w", grid.ErrHeldBack), 503, "UNAVAILABLE", true, false},
+		{grid.ErrOverloaded, 503, "OVERLOADED", true, false},
 		{grid.ErrUnknownHandler, 404, "UNKNOWN_HANDLER", false, false},
 		{&grid.HandlerError{Message: "sold out"}, 422, "REFUSED", false, false},
 		{&http.MaxBytesError{Limit: 1}, 413, "TOO_LARGE", false, false},

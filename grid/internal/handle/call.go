@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 )
@@ -58,7 +59,9 @@ func (h *Handle) CheckCall(key []byte) error {
 		return rpc.ErrRouterClosed
 	}
 	if len(key) == 0 || len(key) > space.MaxKeyBytes {
-		return &space.Error{Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes)}
+		return private.Space.Unfit(&space.Error{
+			Code: space.CodeInvalid, Detail: fmt.Sprintf("the routing key has %d bytes", len(key)), Hint: fmt.Sprintf("1 to %d", space.MaxKeyBytes),
+		})
 	}
 	if h.Partitions() == 0 {
 		return ErrUnformed

@@ -36,7 +36,23 @@ func Where(text string, args ...any) Condition {
 		return Condition{err: errors.Join(err, unstored)}
 	}
 	p, err := predicate.Parse(text, parsed...)
+	if err != nil && parsesWithOtherText(text, parsed) {
+		err = fmt.Errorf("%w: %w", private.Space.Unfit(&space.Error{Code: space.CodeInvalid}), err)
+	}
 	return Condition{p: p, err: err, args: kept}
+}
+
+// parsesWithOtherText reports whether a condition is refused only for what its string arguments say, as for a pattern that ends
+// in a backslash. That is the mistake of whoever has typed them, and not of the program.
+func parsesWithOtherText(text string, args []any) bool {
+	plain := slices.Clone(args)
+	for i := range plain {
+		if _, isText := plain[i].(string); isText {
+			plain[i] = "a"
+		}
+	}
+	_, err := predicate.Parse(text, plain...)
+	return err == nil
 }
 
 // And returns a filter that matches entries that satisfy both the condition and the template.
