@@ -41,6 +41,8 @@ after an import. An entry that a worker has claimed is exported as a ready one.
 The export omits leases, counts of attempts, and the definition of the space. To keep
 those too, use spacegrid store snapshot and spacegrid store load.
 
+A FILE whose name promises another format, such as .csv, .parquet or .zip, is refused.
+
 With only a FILE that ends in .rdb, or with --format rdb, the export is a dump of all Redis
 databases at one moment, with expiries and consumer groups. Redis 7.0 and later, Valkey
 and spacegrid import load it.`,
@@ -58,8 +60,8 @@ and spacegrid import load it.`,
 				if handled, err := a.exportAsDump(c, args[0], format == formatDump); handled {
 					return err
 				}
-			case format == "" && len(args) == 2 && isTableName(args[1]):
-				return cli.Usagef("an export has JSON lines, which spacegrid import would not read from %s: name the file .jsonl, or give --format jsonl; "+
+			case format == "" && len(args) == 2 && namesOtherFormat(args[1]):
+				return cli.Usagef("an export has JSON lines, and %s names another format: name the file .jsonl or .jsonl.gz, or give --format jsonl; "+
 					"nothing was written", args[1])
 			case format == "" && len(args) == 2 && isDumpName(args[1]):
 				a.Notef("warning: the file gets JSON lines, despite its name; for a dump of Redis, leave out the space")
@@ -77,9 +79,14 @@ and spacegrid import load it.`,
 	return c
 }
 
-// isTableName reports whether the name of a file promises rows and columns.
-func isTableName(path string) bool {
-	return slices.Contains([]string{".csv", ".tsv", ".xlsx"}, filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz")))
+// otherFormats are the extensions of formats and compressions that an export does not write.
+var otherFormats = []string{
+	".csv", ".tsv", ".xlsx", ".xls", ".ods", ".parquet", ".avro", ".sql", ".sqlite", ".xml", ".yaml", ".yml", ".zip", ".zst", ".xz", ".bz2", ".tar", ".tgz",
+}
+
+// namesOtherFormat reports whether the name of a file promises something else than JSON lines.
+func namesOtherFormat(path string) bool {
+	return slices.Contains(otherFormats, filepath.Ext(strings.TrimSuffix(strings.ToLower(path), ".gz")))
 }
 
 func (a *app) exportFile(ctx context.Context, name, path string, values, consistent bool) error {
