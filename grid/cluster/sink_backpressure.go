@@ -22,6 +22,9 @@ const (
 	// Commands that add no data (take, trim, renew, acknowledge, release) may exceed the limit by
 	// 1/backpressureReserve of it.
 	backpressureReserve = 4
+	// From 1/maxOvershoot above the limit, partitions no longer get their share of the backlog. If a few keys have filled it,
+	// the shares of the others would add as much again.
+	maxOvershoot = 8
 	// A warning is logged at nearlyHeld eighths of the limit. Below that, spilling to disk absorbs
 	// the backlog.
 	nearlyHeld = 7
@@ -39,6 +42,8 @@ type backpressureState struct {
 	behind map[space.PartitionID]string
 	// scopes has the spaces of those sinks that hold back only the writes to their own, by the sink's name.
 	scopes map[string]map[space.ID]bool
+	// causes has the names of the sinks that keep more than a share in one of the partitions.
+	causes map[string]bool
 	limit  int64
 	near   bool // the backlog is close to the limit
 }
@@ -111,7 +116,7 @@ func (b *changeBacklog) backpressureDeadline() time.Time {
 // updateBackpressure measures the backlog and selects the partitions that are subject to
 // backpressure until the next round. Once the member's changelogs reach half the limit, those are
 // the partitions that have more than their share, if a lagging sink pins changes that retention
-// alone would drop.
+// alone would drop. Well above the limit, they are all in which such a sink lacks a change.
 func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress) {
 	limit := h.n.backlogLimit()
 	logs, total := h.n.changelogs()
@@ -120,14 +125,22 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 		h.backpressure.Store(nil)
 		return
 	}
-	b := &backpressureState{behind: map[space.PartitionID]string{}, scopes: map[string]map[space.ID]bool{}, limit: limit, near: total >= limit/8*nearlyHeld}
-	share := limit / 2 / int64(max(len(logs), 1))
+	b := &backpressureState{
+		behind: map[space.PartitionID]string{}, scopes: map[string]map[space.ID]bool{}, causes: map[string]bool{},
+		limit: limit, near: total >= limit/8*nearlyHeld,
+	}
+	state, share, overshot := h.n.Cluster.State(), limit/2/int64(max(len(logs), 1)), total >= limit+limit/maxOvershoot
 	for id, p := range h.FSM.All() {
 		var names []string
 		for _, s := range sinks[id] {
-			if s.watermark < t.told[id].Floor && b.holdsBack(h.n.Cluster.State(), p, s.name, share) {
-				names = append(names, s.name)
+			switch {
+			case s.watermark < t.told[id].Floor && keepsShare(state, p, s.name, share):
+				b.causes[s.name] = true
+			case !overshot || s.watermark >= p.Changelog().Last() || !h.n.causesBacklog(s.name):
+				continue
 			}
+			names = append(names, s.name)
+			b.noteScope(state, p, s.name)
 		}
 		if len(names) > 0 {
 			slices.Sort(names)
@@ -141,6 +154,18 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 		h.Log.Warn("changes pile up for sinks that are behind: writes will be held back", "partitions", len(b.behind),
 			"changelog_bytes", total, "limit", limit)
 	}
+}
+
+// causesBacklog reports whether a sink kept more than a share at the last measurement, in any group that this member leads.
+func (n *localNode) causesBacklog(sink string) bool {
+	for i := range n.groups {
+		if h := n.groups[i].Load(); h != nil && h.serving() != nil {
+			if b := h.backpressure.Load(); b != nil && b.causes[sink] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // sinkProgress is the watermark of a required sink.

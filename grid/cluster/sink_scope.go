@@ -30,25 +30,37 @@ func isScoped(k *Sink, p *group.Hosted) bool {
 	return k.Spaces != "" && p.Level() >= space.LevelOrdered
 }
 
-// holdsBack reports whether a lagging sink keeps at least a share of bytes in a partition. For a sink that takes
-// only some spaces, it notes them.
-func (b *backpressureState) holdsBack(s *State, p *group.Hosted, name string, share int64) bool {
+// scopedSink returns the named sink if it has a backlog of its own in a partition, and otherwise nil.
+func scopedSink(s *State, p *group.Hosted, name string) *Sink {
 	at := slices.IndexFunc(s.Sinks, func(k Sink) bool { return k.Name == name })
 	if at < 0 || !isScoped(&s.Sinks[at], p) {
+		return nil
+	}
+	return &s.Sinks[at]
+}
+
+// keepsShare reports whether a lagging sink keeps at least a share of bytes in a partition.
+func keepsShare(s *State, p *group.Hosted, name string, share int64) bool {
+	k := scopedSink(s, p, name)
+	if k == nil {
 		return p.Changelog().Bytes() >= share
 	}
-	if backlog := p.Backlogs()[s.Sinks[at].ID]; backlog == nil || backlog.Bytes() < share {
-		return false
+	backlog := p.Backlogs()[k.ID]
+	return backlog != nil && backlog.Bytes() >= share
+}
+
+// noteScope notes the spaces of a sink that holds back a partition, if it takes only some.
+func (b *backpressureState) noteScope(s *State, p *group.Hosted, name string) {
+	k := scopedSink(s, p, name)
+	if k == nil || b.scopes[name] != nil {
+		return
 	}
-	if b.scopes[name] == nil {
-		b.scopes[name] = map[space.ID]bool{}
-		for spaceName := range strings.SplitSeq(s.Sinks[at].Spaces, ",") {
-			if def, ok := s.Space(spaceName); ok {
-				b.scopes[name][def.ID] = true
-			}
+	b.scopes[name] = map[space.ID]bool{}
+	for spaceName := range strings.SplitSeq(k.Spaces, ",") {
+		if def, ok := s.Space(spaceName); ok {
+			b.scopes[name][def.ID] = true
 		}
 	}
-	return true
 }
 
 // opsFor returns the operations that concern a sink.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/gridtest"
 )
 
 // emptyDisk is the real file system, but always reports that it is empty. A member spills nothing to a disk that is
@@ -176,6 +177,51 @@ func TestBacklogFollowsTheDisk(t *testing.T) {
 	db.down.Store(false)
 	must(t, g.FlushSink(t.Context(), "db"))
 	must(t, write(lines, 0))
+}
+
+// If one key has filled the backlog, the other partitions do not each add their share to it.
+func TestBacklogOfOneKeyLimitsAllPartitions(t *testing.T) {
+	const limit, size = 4 << 20, 4 << 10
+	db := newJournal()
+	config := gridtest.WithConfig(func(c *grid.Config) {
+		c.Partitions, c.Sinks = 16, map[string]grid.SinkKind{"journal": kind(db)}
+		tune := c.Tune
+		c.Tune = func(n *cluster.NodeConfig) {
+			if tune != nil {
+				tune(n)
+			}
+			n.BacklogBytes, n.RetentionBytes, n.HoldBackWait = limit, limit/2, -1
+		}
+	})
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		g := c.Member(0)
+		lines, other := openLines(t, g, "lines"), openLines(t, g, "other")
+		must(t, g.AddSink(t.Context(), grid.SinkDefinition{Name: "db", Kind: "journal", Required: true, Spaces: []string{"lines"}}))
+		db.down.Store(true)
+		write := func(s *grid.Space[line], key int) error {
+			time.Sleep(20 * time.Millisecond)
+			_, err := s.Write(t.Context(), line{ID: fmt.Sprint(key), Text: string(make([]byte, size))})
+			return err
+		}
+		var err error
+		for i := 0; err == nil && i < 2*limit/size; i++ {
+			err = write(lines, 0)
+		}
+		written := 0
+		for key := 1; key <= limit/size; key++ {
+			if write(lines, key) == nil {
+				written += size
+			}
+		}
+		if !errors.Is(err, grid.ErrHeldBack) || written > limit/4 {
+			t.Errorf("after %v, %d bytes more are written", err, written)
+		}
+		must(t, write(other, 0))
+
+		db.down.Store(false)
+		must(t, g.FlushSink(t.Context(), "db"))
+		c.Await("writes resume", func() bool { return write(lines, 0) == nil })
+	}, config)
 }
 
 // A member whose memory is critical moves most of its changelog to disk, although that is far below the

@@ -1,18 +1,13 @@
 package overview
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // An outage of a database stops a reader and its sink, which has the reader's name. It raises one alarm: that of the sink
 // if the sink has noticed, and otherwise that of the reader.
 
-// sinkFails reports whether the sink of a reader has the alarm sink-away, and is retried.
+// sinkFails reports whether the sink of a reader has an alarm for failing.
 func (v *View) sinkFails(r *Reader) bool {
-	return slices.ContainsFunc(v.Sinks, func(s Sink) bool {
-		return s.Name == r.Name && s.has("away") && !s.Paused && !strings.Contains(s.Trouble, chooseSide)
-	})
+	return slices.ContainsFunc(v.Sinks, func(s Sink) bool { return s.Name == r.Name && s.isDown() })
 }
 
 // effectsOnReader returns the sentences that the alarm of a failing sink says about its reader.

@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -41,11 +42,22 @@ func sinkHeldBack(v *View, s *Sink) Alarm {
 		Do:      "Bring the sink back, or make it optional so that writes resume; it then gets a snapshot when it returns:",
 		Command: v.command("sink alter " + shellWord(s.Name) + " --required=false"),
 	}
-	if s.Kind == kindStore {
-		a.Do = fmt.Sprintf("Check the disks of %s. Then wait for the stores:", list(s.alarms["held back"]))
-		a.Command = v.command("pump flush " + shellWord(s.Name))
+	if s.isDown() {
+		a.Says += fmt.Sprintf(" It is failing: %s.%s", cmp.Or(s.Trouble, "it does not answer"), v.effectsOnReader(s))
+	}
+	flush := v.command("pump flush " + shellWord(s.Name))
+	switch {
+	case s.Kind == kindStore:
+		a.Do, a.Command = fmt.Sprintf("Check the disks of %s. Then wait for the stores:", list(s.alarms["held back"])), flush
+	case slices.ContainsFunc(v.Readers, func(r Reader) bool { return r.Name == s.Name }): // its tables must not miss a change
+		a.Do, a.Command = "Bring its database back; writes resume by themselves. Then wait until it has caught up:", flush
 	}
 	return a
+}
+
+// isDown reports whether the sink is failing, and is retried.
+func (s *Sink) isDown() bool {
+	return s.has("away") && !s.Paused && !strings.Contains(s.Trouble, chooseSide)
 }
 
 // chooseSide is part of the trouble of every sink that waits for an operator's choice. No retry ends that.
@@ -55,7 +67,7 @@ const chooseSide = "nothing is written until you choose a side"
 const AwaitsChoice = chooseSide + ", because the sink may have the only copy of lost writes"
 
 func sinkAway(v *View, s *Sink) Alarm {
-	if !s.has("away") || s.Paused {
+	if !s.has("away") || s.Paused || s.isDown() && s.has("held back") { // that alarm then has the cause
 		return Alarm{}
 	}
 	if strings.Contains(s.Trouble, chooseSide) {

@@ -42,7 +42,8 @@ func TestOneLine(t *testing.T) {
 func TestOneAlarmForAnOutage(t *testing.T) {
 	reader := Reader{Name: "shop", Host: "m1", Trouble: "connection refused", Differences: []string{"the database cannot be read"}, IDTrouble: "orders has 3 left"}
 	failing := Sink{Name: "shop", Trouble: "connection refused", alarms: map[string][]string{"away": {"m1"}}}
-	paused, other := failing, failing
+	paused, other, holding := failing, failing, failing
+	holding.alarms = map[string][]string{"away": {"m1"}, "held back": {"m1"}}
 	paused.Paused, other.Name = true, "audit"
 	for name, x := range map[string]struct {
 		sink Sink
@@ -50,6 +51,7 @@ func TestOneAlarmForAnOutage(t *testing.T) {
 		says string
 	}{
 		"the sink has noticed": {failing, []string{"sink-away"}, "orders has 3 left"},
+		"writes are held back": {holding, []string{"sink-held-back"}, "connection refused"},
 		"the sink is idle":     {Sink{Name: "shop"}, []string{"reader-waiting"}, "connection refused"},
 		"the sink is paused":   {paused, []string{"reader-waiting"}, "connection refused"},
 		"another sink fails":   {other, []string{"sink-away", "reader-waiting"}, "Sink audit"},
