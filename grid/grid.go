@@ -48,7 +48,8 @@ type Grid struct {
 	wall      func() time.Time // nil: the system's
 	log       *slog.Logger     // nil: remote
 
-	closed atomic.Bool
+	sharingReaders atomic.Pointer[sharingReaders] // see sharing
+	closed         atomic.Bool
 }
 
 // DefaultSpace is the space that every grid starts with. Redis clients see it as database 0.

@@ -70,7 +70,8 @@ func (s *gridSource) reach(space.PartitionID) bool { return true }
 // execute runs the handler once, here or on a worker. Its results are those of run. After a run on a worker,
 // tx.imported is not nil.
 func (h *hostedHandler) execute(tx *Tx, s offloadSource, abandon func(error)) (response []byte, err error) {
-	if h.offload == nil {
+	defer h.noteOrigin(tx)
+	if h.offload == nil || h.g.host.StandIns().Paused.Load() { // a worker does not know the request id, which a test's record has
 		return h.run(tx, abandon)
 	}
 	contended := s.contended()

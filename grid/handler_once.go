@@ -33,6 +33,7 @@ type dedupRecord struct {
 	Refused  bool   `grid:"refused,omitempty"`
 	Code     string `grid:"code,omitempty"`
 	Message  string `grid:"message,omitempty"`
+	Nonce    []byte `grid:"nonce,omitempty"` // see order.Origin
 }
 
 // CallOnce is [Grid.Call] with an idempotency key. You may resend the request from another process,
@@ -106,7 +107,7 @@ func (h *hostedHandler) recall(tx *Tx, key []byte) (a dedupRecord, known bool, e
 		return dedupRecord{Refused: true, Code: hosting.CodeUnrecorded, Message: "no outcome is recorded for this request id"}, true, nil
 	}
 	if errors.Is(err, ErrNotFound) {
-		return dedupRecord{Request: request}, false, nil
+		return dedupRecord{Request: request, Nonce: h.newNonce(tx, key)}, false, nil
 	}
 	if err == nil {
 		err = Unmarshal(kept.Value, &a)

@@ -31,6 +31,8 @@ var errStaleRun = fmt.Errorf("%w: others change what the handler reads before it
 // handlerRun is one run of a handler in a transaction, whatever its source.
 type handlerRun struct {
 	call *cluster.Invocation
+	// answer is nil unless a rejection may have to rewrite the call's deduplication record.
+	answer *answerRef
 	// onWorker says that the process is a worker, and wholeQueries that AllowPartialQuery has no effect.
 	onWorker, wholeQueries bool
 	// scope and txn are the context and the transaction that the handler receives.

@@ -64,6 +64,8 @@ type Tx struct {
 	imported []space.Op
 	bytes    int
 	writes   uint32 // calls that have written or removed an entry
+	// awaited says that WriteAfterStored has been called.
+	awaited bool
 	// overwritten has the writes that later ones have replaced, in order.
 	overwritten []txWrite
 	// messages are published after the commit.

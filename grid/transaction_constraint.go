@@ -48,6 +48,9 @@ func (tx *Tx) thenCheck(err error) error {
 	if err != nil || tx.broken != nil || tx.conflict != nil {
 		return err
 	}
+	if err := tx.sealJobs(); err != nil {
+		return err
+	}
 	return tx.CheckConstraints()
 }
 

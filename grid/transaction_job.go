@@ -30,6 +30,8 @@ type txJob struct {
 	delay   time.Duration
 	// cancelled makes a later write of the key a new job, without the attempts of the stored one.
 	cancelled bool
+	// afterStored says that the job is to wait until the transaction is in the tables.
+	afterStored bool
 }
 
 // jobSource is a source that reaches hidden entries.
@@ -53,7 +55,7 @@ func (tx *Tx) Cancel(spaceName string, key []byte) error {
 	}
 	tx.placeRemoval(x)
 	x.entry, x.present, x.written, x.deleted, x.elements = Entry{Key: x.entry.Key}, false, true, true, nil
-	x.job.waiting, x.job.cancelled = nil, true
+	x.job.waiting, x.job.cancelled, x.job.afterStored = nil, true, false
 	return nil
 }
 
@@ -62,7 +64,8 @@ func (tx *Tx) Cancel(spaceName string, key []byte) error {
 // position. After [Tx.Write] of a new key, Reschedule adds a job that is delayed from the start.
 //
 // A time that lies ahead is recorded in the entry's field _due, by which a unit's workers keep it beyond the longest delay
-// of an hour, and over a cold start. An entry of bytes can wait for an hour at most.
+// of an hour, and over a cold start. An entry of bytes can wait for an hour at most. A job of [Tx.WriteAfterStored] still waits
+// for its tables.
 //
 // Reschedule fails as [Tx.Cancel] does, or with the error of a change. The job is then unchanged.
 func (tx *Tx) Reschedule(spaceName string, key []byte, at time.Time, parts ...ChangePart) error {
@@ -121,6 +124,10 @@ func (tx *Tx) reschedule(spaceName string, key []byte, at time.Time, change func
 	var value []byte
 	if err = change(); err == nil {
 		value, err = markDue(&x.entry, at, delay)
+	}
+	if awaits := jobstate.AwaitsOf(x.fields()); awaits != nil && err == nil { // it goes on waiting for the tables
+		awaits.Due, delay = at, space.MaxClaimLease
+		value, err = awaits.In(value)
 	}
 	if err != nil {
 		*x, *x.job = before, job

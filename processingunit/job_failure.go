@@ -82,11 +82,14 @@ func (w *worker) bury(c *grid.Claim, failure *jobstate.Failure) error {
 	return q.Bury(w.leaving, c, value)
 }
 
-// postpone releases a job that was rescheduled to a time that has not come, and reports whether it did.
+// postpone releases a job that was rescheduled to a time that has not come or waits for the tables, and reports whether it did.
 func (w *worker) postpone(c *grid.Claim) bool {
 	var left time.Duration
 	if due := jobstate.DueOf(c.Entry.Value); !due.IsZero() {
 		left = due.Sub(w.g.Wall())
+	}
+	if jobstate.AwaitsOf(c.Entry.Value) != nil { // a program of an earlier release may have rescheduled it
+		left = space.MaxClaimLease
 	}
 	if left > 0 {
 		w.releaseClaim(c, grid.NackOptions{Uncounted: true, Delay: min(left, space.MaxClaimLease)})

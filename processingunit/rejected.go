@@ -9,9 +9,13 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
 
+// ErrUndone is the [Refusal] that a repeat of a request id gets once a shared table has rejected the request's transaction.
+// Other clients get the code "undone". To try again, send the request with a new id.
+var ErrUndone error = &grid.HandlerError{Code: rejected.CodeUndone, Message: rejected.CodeUndone}
+
 // Rejection is a transaction that the grid has acknowledged, and that a table with owner: shared has then rejected. None
 // of its writes is in the reader's tables, and their entries get their rows back. Its writes to other spaces stand, and
-// are not listed.
+// are not listed, except that the jobs of grid.Tx.WriteAfterStored are removed.
 type Rejection struct {
 	// ID is the same in every attempt and process. Pass it as the idempotency key to the services that the function calls.
 	ID string
@@ -19,6 +23,13 @@ type Rejection struct {
 	Reason string
 	// At is when the transaction was rejected.
 	At time.Time
+	// Unit and Method name the method that the transaction ran for, or METHOD.timer. They are empty for any other transaction, such
+	// as that of a job, and below level 25.
+	Unit, Method string
+	// RequestID is that of CallOnce, if the call had one. Request is the encoded request, for grid.Unmarshal. Each is empty if
+	// it was too large: they have about 900 bytes together.
+	RequestID string
+	Request   []byte
 	// Writes has one item for each entry, in the order of the transaction.
 	Writes []RejectedWrite
 	// Incomplete says that the transaction was too large for a job, which holds about 1 MiB. Writes then has no values,
@@ -59,7 +70,11 @@ func OnRejected(u *Unit, spaceName string, handle func(ctx context.Context, tx *
 		if err != nil {
 			return unfitError{err}
 		}
-		r := Rejection{ID: string(job.core.claim.Entry.Key), Reason: decoded.Reason, At: decoded.At, Incomplete: decoded.Incomplete}
+		from := &decoded.Origin
+		r := Rejection{
+			ID: string(job.core.claim.Entry.Key), Reason: decoded.Reason, At: decoded.At, Incomplete: decoded.Incomplete,
+			Unit: from.Unit, Method: from.Method, RequestID: from.RequestID, Request: from.Request,
+		}
 		for _, w := range decoded.Writes {
 			r.Writes = append(r.Writes, RejectedWrite(w))
 		}

@@ -19,15 +19,16 @@ func (a *app) jobsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "jobs",
 		Short: "List, retry, reschedule and cancel jobs, and run schedules",
-		Long: `A queue is a space whose entries are jobs. A job is ready, running, waiting (snoozed, or
-backing off after a failure) or dead (out of attempts).`,
+		Long: `A queue is a space whose entries are jobs. A job is ready, running, waiting (snoozed,
+backing off after a failure, or until its transaction is in the tables) or dead (out of
+attempts).`,
 		Example: `  spacegrid jobs list
   spacegrid jobs list payments --state dead
   spacegrid jobs retry payments --all
   spacegrid jobs run shop nightly`,
 	}
 	c.AddCommand(
-		a.jobsListCommand(), a.jobsRetryCommand(), a.jobsCancelCommand(), a.jobsRescheduleCommand(), a.jobsSchedulesCommand(),
+		a.jobsListCommand(), a.jobsRetryCommand(), a.jobsCancelCommand(), a.jobsRescheduleCommand(), a.jobsReleaseCommand(), a.jobsSchedulesCommand(),
 		a.scheduleCommand("run", "Ask for an extra run of a schedule, or retry its failing run at once", "will run now", jobs.RunSchedule),
 		a.scheduleCommand("forget", "Remove the state of a schedule that the program no longer has", "is forgotten", jobs.ForgetSchedule),
 	)
@@ -82,7 +83,11 @@ func (a *app) showJobs(l *jobs.Listing) error {
 	t := &cli.Table{Header: []string{"KEY", "STATE", "ATTEMPTS", "DUE", "FAILED", "ERROR", "VALUE"}}
 	for _, j := range l.Jobs {
 		failed, reason := failureCells(j.Failure)
-		t.Add(keyCell(j.Key), j.State, j.Attempts, timeCell(j.Due), failed, reason, string(j.Value))
+		due := timeCell(j.Due)
+		if j.Awaits != nil {
+			due = "once stored"
+		}
+		t.Add(keyCell(j.Key), j.State, j.Attempts, due, failed, reason, string(j.Value))
 	}
 	total := 0
 	for _, n := range l.Counts {
@@ -154,6 +159,21 @@ func (a *app) jobsRescheduleCommand() *cobra.Command {
 	}
 	c.Flags().DurationVar(&delay, "in", 0, "run the job after this time; 0s runs it now")
 	c.Flags().StringVar(&text, "at", "", "run the job at this time, in RFC 3339")
+	return c
+}
+
+func (a *app) jobsReleaseCommand() *cobra.Command {
+	var all bool
+	c := &cobra.Command{
+		Use: "release QUEUE [KEY...]", Short: "Let jobs run that wait until their transactions are in the tables", Args: cobra.MinimumNArgs(1),
+		Long: `Such a job runs or is removed by itself, unless a resync or a restore has left it without the
+sink's verdict. Run pump flush and reader wait first. Then release the jobs that still wait and
+whose rows are in the tables, and cancel the others. This command does not look at the tables.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.onJobs(c.Context(), args, all, "released", (*jobs.Queue).Release, (*jobs.Queue).ReleaseAll)
+		},
+	}
+	c.Flags().BoolVar(&all, "all", false, "release all such jobs of the queue that were written before this command")
 	return c
 }
 

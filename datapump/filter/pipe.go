@@ -140,7 +140,7 @@ func (p *Pipe) change(name string, def *space.Definition, c *space.Change, folde
 	if !p.PassSpace(name) {
 		return leaveOut, nil
 	}
-	c.Extra = order.WithoutHistory(c.Extra) // it has values that no step has seen
+	c.Extra = order.WithoutNote(order.WithoutHistory(c.Extra)) // they have values that no step has seen
 	switch c.Op {
 	case space.Defined, space.Dropped, space.Removed:
 		c.Before = nil

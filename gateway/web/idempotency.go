@@ -54,6 +54,10 @@ type dedupRecord struct {
 	Kind    uint8  `grid:"kind,omitempty"`
 	Version uint64 `grid:"version,omitempty"`
 	Status  int    `grid:"status,omitempty"`
+	// Nonce is set if a shared table may reject the write. The record of one that it has rejected has only Request, Code and Message.
+	Nonce   []byte `grid:"nonce,omitempty"`
+	Code    string `grid:"code,omitempty"`
+	Message string `grid:"message,omitempty"`
 }
 
 type idempotentKey struct{}
@@ -166,6 +170,7 @@ func (id *idempotent) writeOnce(ctx context.Context, op space.Op, generated bool
 	}
 	key := id.recordKey(state.PartitionOf(op.Space, op.Key), named)
 	record := dedupRecord{Request: id.fingerprint, Key: op.Key}
+	id.noteRecord(&op, key, &record)
 	b, err := id.write(ctx, key, &record, space.ModeInsert, op)
 	if errors.Is(err, grid.ErrExists) {
 		return id.firstResult(ctx, key, &op)
@@ -187,6 +192,8 @@ func (id *idempotent) firstResult(ctx context.Context, key []byte, op *space.Op)
 	switch {
 	case err != nil:
 		return nil, space.Result{}, err
+	case first.Code != "":
+		return nil, space.Result{}, &grid.HandlerError{Code: first.Code, Message: first.Message}
 	case op.Flags&space.FlagReturn == 0:
 		// Versions number a partition's changes, and the write directly followed its record.
 		return first.Key, space.Result{Version: version + 1}, nil
@@ -294,6 +301,11 @@ func (id *idempotent) write(ctx context.Context, key []byte, record *dedupRecord
 		return nil, err
 	}
 	op := space.Op{Code: space.OpWrite, Mode: mode, Space: id.answers, Key: key, Kind: space.KindFields, Value: value, Lease: rememberFor}
+	if mode != space.ModeInsert && record.Nonce != nil { // a rejection may have replaced the record meanwhile
+		if op.Template, err = grid.FieldsOf(map[string]any{"nonce": record.Nonce}); err != nil {
+			return nil, err
+		}
+	}
 	return id.do(ctx, slices.Insert(with, 0, op)...)
 }
 

@@ -14,6 +14,7 @@ var (
 	descReaderDead     = readerDesc("dead_letters", "Rows that cannot be entries.")
 	descReaderRows     = readerDesc("loaded_rows", "Rows that the last load on this member has copied.", "space")
 	descReaderChanges  = readerDesc("changes_total", "Changes of rows that the reader has applied from this member.")
+	descReaderRejected = readerDesc("rejections_total", "Acknowledged transactions that a shared table has rejected, as passed on by this member.", "space")
 	descReaderLookups  = readerDesc("lookups_total", "Queries of this member for rows that were not in memory.")
 )
 
@@ -39,6 +40,9 @@ func collectReaders(readers []overview.Reader, out chan<- prometheus.Metric) {
 		send(descReaderChanges, prometheus.CounterValue, float64(r.Changes))
 		for _, t := range r.Tables {
 			send(descReaderRows, prometheus.GaugeValue, float64(t.Rows), t.Space)
+			if t.Owner == "shared" {
+				send(descReaderRejected, prometheus.CounterValue, float64(t.Rejections), t.Space)
+			}
 		}
 	}
 }

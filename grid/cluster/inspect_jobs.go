@@ -62,6 +62,9 @@ func (in inspector) jobsIn(p *space.Partition, def *space.Definition) overview.J
 		jobs.OldestSeconds = in.n.monitor.Ages.Of(p.ID(), def.ID, first.Version, p.Changelog().Last(), time.Now()).Seconds()
 		return false
 	})
+	if jobs.Waiting > 0 && in.n.Cluster.State().Level >= space.LevelIndexChecks {
+		jobs.Unstored = firstUnstored(p, def.ID, in.n.cfg.Wall())
+	}
 	if jobstate.HasTimers(def) {
 		splitTimers(&jobs, p, def.ID, in.n.cfg.Wall())
 	}
@@ -71,6 +74,20 @@ func (in inspector) jobsIn(p *space.Partition, def *space.Definition) overview.J
 		}
 	}
 	return jobs
+}
+
+// firstUnstored returns the oldest job that waits for the tables, or nil. It runs on the apply goroutine, so it examines only the
+// first of the delayed jobs.
+func firstUnstored(p *space.Partition, queue space.ID, now time.Time) (job *overview.UnstoredJob) {
+	left := 256
+	p.Jobs(queue, space.JobDelayed, 0, func(e space.Entry) bool {
+		if awaits := (&jobstate.Found{Entry: e}).Awaits(); awaits != nil {
+			job = &overview.UnstoredJob{Reader: awaits.Reader, Seconds: now.Sub(awaits.Since).Seconds()}
+		}
+		left--
+		return job == nil && left > 0
+	})
+	return job
 }
 
 func appendSchedules(dst []jobstate.Schedule, p *space.Partition, tasks space.ID) []jobstate.Schedule {

@@ -178,6 +178,8 @@ func checkLevel(s *State, p *group.Hosted, ops []space.Op) error {
 		return fmt.Errorf("%w: the places of writes need level %d", ErrUnavailable, space.LevelOrdered)
 	case s.Level < space.LevelSharedTables && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Place.Detailed() }):
 		return fmt.Errorf("%w: the history of a write needs level %d", ErrUnavailable, space.LevelSharedTables)
+	case s.Level < space.LevelIndexChecks && slices.ContainsFunc(ops, func(o space.Op) bool { return o.Place.Note != "" }):
+		return fmt.Errorf("%w: the note of a write needs level %d", ErrUnavailable, space.LevelIndexChecks)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -39,6 +40,7 @@ type Cluster struct {
 	members []*grid.Grid // nil: not running
 	units   []func() *processingunit.Unit
 	skipped atomic.Int64 // how far Advance has set the wall clocks forward
+	tables  hosting.StandIns
 }
 
 // Option configures the cluster that New or Run starts.
@@ -129,6 +131,7 @@ func (c *Cluster) open(member int) {
 	g, err := grid.Open(context.WithoutCancel(c.t.Context()), config)
 	c.check(err)
 	g.Host().Database.None = true
+	g.Host().ShareStandIns(&c.tables)
 	c.members[member] = g
 	c.deployLater(g, units)
 }
@@ -168,6 +171,7 @@ func (c *Cluster) dialFrom(host string, first int) *grid.Grid {
 		return c.net.Dialer(host)(ctx, addr)
 	}, addrs...)
 	c.check(err)
+	g.Host().ShareStandIns(&c.tables)
 	c.t.Cleanup(func() { _ = g.Close() }) // a test that cares about pending writes closes it itself
 	return g
 }

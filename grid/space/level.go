@@ -110,7 +110,7 @@ const (
 	LevelColumns Level = 24
 
 	// LevelIndexChecks lets a transaction validate a search by an index with one check for all partitions of a group. It
-	// also lets a call ask for the recorded outcome of a request id without running.
+	// also lets a call ask for the recorded outcome of a request id without running, and a write carry a note for a reader's sink.
 	LevelIndexChecks Level = 25
 
 	// NewestLevel is the highest one that this program knows.

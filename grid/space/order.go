@@ -52,8 +52,17 @@ func (p *Partition) setCommit(c *Command) {
 func (p *Partition) appendMark(extra []byte, at order.Place) []byte {
 	mark := p.commit
 	mark.Place = at
-	p.prep.marked = mark.AppendField(append(p.prep.marked[:0], extra...))
-	return p.prep.marked
+	for {
+		p.prep.marked = mark.AppendField(append(p.prep.marked[:0], extra...))
+		switch { // a change whose numbered fields are too long could not be decoded
+		case mark.Place.Note == "" || len(p.prep.marked) <= MaxExtraBytes:
+			return p.prep.marked
+		case mark.Place.History != "":
+			mark.Place.History = ""
+		default:
+			mark.Place.Note = ""
+		}
+	}
 }
 
 // placeEffects gives the entries of a prepared command the places of their writes. It reports whether the command has a
@@ -74,7 +83,7 @@ func (p *Partition) placeEffects(c *Command) (several bool) {
 		if x := p.prep.find(p.space(o.Space), o.Key); x != nil {
 			at := o.Place
 			if c.Independent {
-				at = order.Place{Txn: uint32(start), Write: uint32(i + 1), Absent: at.Absent}
+				at = order.Place{Txn: uint32(start), Write: uint32(i + 1), Absent: at.Absent, Note: at.Note}
 			}
 			writes = append(writes, placedWrite{effect: x, txn: x.addPlace(o, at)})
 		}

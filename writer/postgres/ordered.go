@@ -50,6 +50,9 @@ type transaction struct {
 	number uint64
 	items  []item
 	steps  []step
+	// awaited is nil unless jobs wait for it, and parked says that it has become dead letters.
+	awaited []awaitedTransaction
+	parked  bool
 
 	// The rest is set only if some table is shared. all has the steps, including those that need no statement.
 	all []step
@@ -268,7 +271,7 @@ func (o *orderedSession) makeSteps(txns []*transaction, refusals map[datapump.Le
 				return err
 			}
 		}
-		t.steps = o.stepsOf(t.items, refusals)
+		t.steps, t.awaited = o.awaitedSteps(t.items, refusals)
 	}
 	return nil
 }

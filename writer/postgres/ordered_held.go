@@ -40,6 +40,8 @@ type heldGroup struct {
 	// grown says that it has got a transaction since its last attempt, and attempts counts those in this batch.
 	grown    bool
 	attempts int
+	// awaited are those of its transactions that jobs wait for.
+	awaited []awaitedTransaction
 }
 
 // heldRow is the net effect of a group on one entry.
@@ -107,6 +109,7 @@ func (h *heldSet) join(groups []*heldGroup) *heldGroup {
 			g.fault, g.reason = other.fault, other.reason
 		}
 		g.first, g.dependent, g.grown = min(g.first, other.first), g.dependent || other.dependent, true
+		g.awaited = append(g.awaited, other.awaited...)
 		delete(h.groups, other)
 	}
 	return g

@@ -35,11 +35,9 @@ func (o *orderedSession) loadHeld() error {
 	}
 	o.held = newHeldSet(o.catalog)
 	err := o.eachHeldTransaction(func(letters []heldLetter) {
-		items := make([]item, len(letters))
-		for i := range letters {
-			items[i] = letters[i].item
-		}
-		g := o.held.add(o.stepsOf(items, nil), nil, o.w.cfg.Where != nil)
+		steps, awaited := o.awaitedSteps(itemsOf(letters), nil)
+		g := o.held.add(steps, nil, o.w.cfg.Where != nil)
+		g.awaited = append(g.awaited, awaited...)
 		if at := slices.IndexFunc(letters, func(l heldLetter) bool { return !l.parked }); at >= 0 && g.fault.Seq == 0 {
 			g.fault, g.reason, g.dependent = letters[at].id(), letters[at].reason, dependentReason(letters[at].reason)
 		}
@@ -72,6 +70,14 @@ type heldLetter struct {
 	parked bool
 	reason string
 	at     time.Time
+}
+
+func itemsOf(letters []heldLetter) []item {
+	items := make([]item, len(letters))
+	for i := range letters {
+		items[i] = letters[i].item
+	}
+	return items
 }
 
 func (x *item) id() datapump.LetterID {
@@ -124,6 +130,7 @@ func (o *orderedSession) park(t *transaction, why error) error {
 		behind, why = cascade.groups, nil
 	}
 	g := o.held.add(t.steps, behind, o.w.cfg.Where != nil)
+	g.awaited, t.parked = append(g.awaited, t.awaited...), true
 	if len(o.held.groupOf) > maxHeldKeys {
 		return fmt.Errorf("postgres: %d keys have dead letters, so no further transaction is written (see their reasons, put the database right, and replay them)", maxHeldKeys)
 	}
@@ -208,6 +215,9 @@ func (o *orderedSession) release(g *heldGroup) error {
 	var keys [][]byte
 	for id := range g.rows {
 		partitions, spaces, keys = append(partitions, int16(id.partition)), append(spaces, int32(id.space)), append(keys, orEmpty([]byte(id.key)))
+	}
+	if err := o.recordReleased(g); err != nil {
+		return err
 	}
 	o.held.remove(g)
 	o.w.log.Info("postgres: dead letters have been written", "sink", o.w.cfg.Name, "partition", g.fault.Partition, "seq", g.fault.Seq, "keys", len(keys))
@@ -365,6 +375,9 @@ func (o *orderedSession) transactionOf(id datapump.LetterID) (found []heldLetter
 }
 
 func (o *orderedSession) dropLetters(letters []heldLetter) error {
+	if err := o.recordDropped(letters); err != nil {
+		return err
+	}
 	for _, l := range letters {
 		if err := o.removeLetters(l.partition, []int64{int64(l.change.Seq)}); err != nil {
 			return err

@@ -14,14 +14,18 @@ import (
 var errReferenceCleared = &fault{"", "the row has lost a reference that this write repeats: a cascade or another client has cleared it " +
 	"(replay the letter to set it again, or drop the letter)"}
 
-// noteRepeated records an update that sets no column, if cascades reach its table. With a lease it is taken for a renewal.
-// An update that sets columns replaces the record of its row, since it may change the references.
+// noteRepeated records an update that sets no column, if jobs wait for it or cascades reach its table. In the latter case,
+// one with a lease is taken for a renewal. An update that sets columns replaces the record of its row, since it may change the references.
 func (p *plan) noteRepeated(s *step, sets bool) {
 	l := s.layout
+	if s.confirms && !sets || sets && p.repeated[s.row()] != nil {
+		p.repeated[s.row()] = s
+		return
+	}
 	if !l.existing.ofReader || !l.traits.acted() || l.traits.policies || s.kind != stepUpdate {
 		return
 	}
-	if !sets && s.change.Op == space.Updated && s.change.Deadline == 0 && !s.unmapped || sets && p.repeated[s.row()] != nil {
+	if !sets && s.change.Op == space.Updated && s.change.Deadline == 0 && !s.unmapped {
 		p.repeated[s.row()] = s
 	}
 }

@@ -39,6 +39,8 @@ type step struct {
 	intermediate bool
 	// neverWritten says of a stepDelete that the insert of its entry was refused, and unmapped that a field has no column.
 	neverWritten, unmapped bool
+	// confirms says that jobs wait for the step's transaction, so it must find its row even if it changes no field.
+	confirms bool
 }
 
 func (s *step) id() entryID { return entryID{place{s.partition, s.change.Space}, string(s.change.Key)} }
@@ -138,7 +140,7 @@ func fold(steps []step, next step, ofReader bool) []step {
 		return append(steps, next)
 	}
 	last := &steps[len(steps)-1]
-	switch {
+	switch next.confirms = next.confirms || last.confirms; {
 	case next.kind == stepCreated && (next.change.Kind.IsStructure() || last.change.Kind.IsStructure()):
 		return append(steps, next) // each change of a structure builds on the one before
 	case next.deletes() && steps[0].kind == stepDelete:

@@ -59,6 +59,7 @@ func sharedRelations(schema string) []relation {
 			required("sink", "smallint"), required("id", "text"), required("queue", "text"), optional("job", "bytea"), optional("whole", "bytea"),
 			required("at", "timestamp with time zone"),
 		}, more: "PRIMARY KEY (sink, id)", unique: []string{"sink", "id"}},
+		traceRelation(schema),
 	}
 }
 
@@ -93,9 +94,19 @@ func (o *orderedSession) writeOrReject(txns []*transaction) error {
 	if err := o.announce(txns); err != nil {
 		return err
 	}
-	if !o.w.sharesRows() {
-		return o.writeTransactions(txns)
+	write, first := o.writeTransactions, o.settled
+	if o.w.sharesRows() {
+		write = o.writeShared
 	}
+	err := write(txns)
+	if err != nil && !errors.Is(err, errNewTransaction) {
+		return err
+	}
+	return cmp.Or(o.recordVerdicts(txns[:o.settled-first]), err)
+}
+
+// writeShared is writeOrReject for a sink with shared tables.
+func (o *orderedSession) writeShared(txns []*transaction) error {
 	b, err := o.lockShared(txns)
 	if err != nil {
 		return err
@@ -316,6 +327,7 @@ func (o *orderedSession) recordRows(b *sharedBatch, txns []*transaction) error {
 func (o *orderedSession) recordJobs(txns []*transaction) error {
 	var ids, queues []string
 	var jobs, whole [][]byte
+	var trace rejectionTrace
 	for _, t := range txns {
 		if t.conflict == nil {
 			continue
@@ -327,17 +339,20 @@ func (o *orderedSession) recordJobs(txns []*transaction) error {
 		}
 		ids = append(ids, fmt.Sprintf("%s-%d-%d", o.histories[first.partition], first.partition, first.change.Seq))
 		queues, jobs, whole = append(queues, t.queue), append(jobs, value), append(whole, kept)
+		trace.add(ids[len(ids)-1], job, o.letters.reason)
 	}
 	if ids == nil {
 		return nil
 	}
-	_, err := o.tx.Exec(o.ctx, o.sql.shared.putJobs, ids, queues, jobs, whole)
-	return err
+	if _, err := o.tx.Exec(o.ctx, o.sql.shared.putJobs, ids, queues, jobs, whole); err != nil {
+		return err
+	}
+	return o.putTrace(&trace)
 }
 
 // jobOf returns the job of a rejected transaction, with its net effect on each entry.
 func jobOf(t *transaction) *rejected.Job {
-	job := &rejected.Job{Reason: withoutLetterAdvice(reasonOf(t.conflict)), At: time.Now()}
+	job := &rejected.Job{Reason: withoutLetterAdvice(reasonOf(t.conflict)), At: time.Now(), Origin: originOf(t)}
 	at := map[entryID]int{}
 	for i := range t.all {
 		s := &t.all[i]

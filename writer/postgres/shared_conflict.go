@@ -92,7 +92,7 @@ func (s *step) sharedSpace() string {
 
 // keepsValue reports whether a step leaves all fields as they are, as the renewal of a lease does.
 func (s *step) keepsValue() bool {
-	return s.kind == stepUpdate && bytes.Equal(s.before, s.change.Value)
+	return s.kind == stepUpdate && !s.confirms && bytes.Equal(s.before, s.change.Value)
 }
 
 // follows reports whether a step was made on an entry that had a rejected write.

@@ -24,7 +24,7 @@ func (s *sale) pay(_ context.Context, tx *grid.Tx, p payment) (Order, error) {
 	if err != nil {
 		return Order{}, err
 	}
-	return o, s.payments.In(tx).Write(p)
+	return o, s.payments.In(tx).WriteAfterStored(p)
 }
 
 func (s *sale) collect(ctx context.Context, job *processingunit.Job[payment]) error {

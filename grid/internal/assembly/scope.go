@@ -4,8 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 // sourceFor returns a partition as a sink reads it, which includes the sink's backlog.
@@ -16,6 +18,31 @@ func sourceFor(src cluster.StoreSource, sink space.SinkID) pumpSource {
 		src = scoped.ForSink(sink)
 	}
 	return pumpSource{src}
+}
+
+// feedFor is sourceFor for a sink's pump.
+func (s *sinks) feedFor(src cluster.StoreSource, def *cluster.Sink) datapump.Source {
+	name := def.Name
+	return noteFilter{sourceFor(src, def.ID), func(id space.ID) bool {
+		d := s.definition(id)
+		return d == nil || d.Source.Reader == name
+	}}
+}
+
+// noteFilter withholds the notes of changes, which may have requests, from all sinks but that of their space's reader.
+type noteFilter struct {
+	pumpSource
+	addressed func(space.ID) bool
+}
+
+func (f noteFilter) Read(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
+	all, err := f.pumpSource.Read(dst, after, maxBytes)
+	for i := len(dst); i < len(all); i++ {
+		if c := &all[i]; order.NoteOf(c.Extra) != "" && !f.addressed(c.Space) {
+			c.Extra = order.WithoutNote(c.Extra)
+		}
+	}
+	return all, err
 }
 
 // owns returns datapump.Config.Owns for a sink, which is nil if it gets all spaces. A reader's sink does not get

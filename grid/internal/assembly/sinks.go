@@ -166,7 +166,7 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 		pauseSoon(pump)
 	}
 	for p, src := range s.mu.led {
-		if err := pump.Add(p, sourceFor(src, def.ID)); err != nil {
+		if err := pump.Add(p, s.feedFor(src, &def)); err != nil {
 			return nil, errors.Join(err, pump.Close())
 		}
 	}
@@ -277,7 +277,7 @@ func (s *sinks) Lead(p space.PartitionID, src cluster.StoreSource) {
 	defer s.mu.Unlock()
 	s.mu.led[p] = src
 	for _, x := range *s.fed.Load() {
-		if err := x.pump.Add(p, sourceFor(src, x.def.ID)); err != nil {
+		if err := x.pump.Add(p, s.feedFor(src, &x.def)); err != nil {
 			s.log.Error("grid: a sink does not take a partition", "sink", x.def.Name, "partition", p, "err", err)
 		}
 	}

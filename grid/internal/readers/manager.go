@@ -28,6 +28,8 @@ const (
 	DoCheck  = "reader-check"  // answers with a Checked
 	DoStatus = "reader-status" // answers with this member's part of each status, as overview.ReaderReports
 	DoVerify = "reader-verify" // answers with a Comparison for each table
+	// DoWatermarks answers with the replicated watermarks of the reader's sink, for those of the partitions that the member has.
+	DoWatermarks = "reader-watermarks"
 )
 
 const (
@@ -49,6 +51,8 @@ type Request struct {
 	// Announce and KeepEntries are as in source.ResumeRequest.
 	Announce    bool `json:"announce,omitempty"`
 	KeepEntries bool `json:"keep_entries,omitempty"`
+	// Partitions are those of DoWatermarks.
+	Partitions []space.PartitionID `json:"partitions,omitempty"`
 	// Version is that of the sender's control state. The answer is of that state or a later one.
 	Version uint64 `json:"version,omitempty"`
 }
@@ -59,6 +63,7 @@ type Grid interface {
 	FlushSink(ctx context.Context, name string) error
 	ResyncSink(ctx context.Context, name string) error
 	WaitReader(ctx context.Context, name string) error
+	Wall() time.Time
 }
 
 // Config is what a Manager works with.
@@ -326,6 +331,8 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return json.Marshal(overview.ReaderReports(m.freshStatuses(ctx, q.Reader)))
 	case DoAwait:
 		return marshal(struct{}{}, m.awaitPartitions(access.With(ctx, nil), q.Reader))
+	case DoWatermarks:
+		return marshal(m.watermarks(ctx, &q))
 	case DoCheck:
 		return marshal(m.check(ctx, &q))
 	case DoVerify:

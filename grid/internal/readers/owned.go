@@ -193,7 +193,7 @@ func (o *ownedTables) stepTables(ctx context.Context, db *database, asked uint64
 	if away == nil {
 		o.followConstraints(ctx, db, stamps.Catalog)
 	}
-	if db.shares() {
+	if db.shares() || away == nil && o.outbox.takesVerdicts() {
 		report := o.outbox.lastReport()
 		if done = min(done, report.round); report.round < asked {
 			wake.Signal(o.outbox.wake)

@@ -40,6 +40,7 @@ func (o *ownedTables) addFollowed(x *rereader) {
 // describe completes a status by what concerns the followed tables of the grid.
 func (o *ownedTables) describe(s *overview.Reader) {
 	db, waiting := o.db.Load(), o.outbox.lastReport().waiting
+	o.outbox.rejections.describe(s)
 	for i := 0; db != nil && i < len(s.Tables); i++ {
 		t := &s.Tables[i]
 		if t.Follow, t.Rejected = db.tables[i].Follow, waiting[t.Space]; db.tables[i].Shared {

@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,13 +21,21 @@ import (
 // database's record at once, so this only has to outlast an outage that begins in between.
 const handedLease = 7 * 24 * time.Hour
 
-// outbox turns the transactions that the sink has rejected into jobs, as a transactional outbox with an idempotent
-// consumer. One command writes a job and inserts a marker with its name, so a job is made once, even if it is done and
-// gone before a new host finds its record again.
+// outbox carries out what the sink has left for the grid, as the idempotent consumer of a transactional outbox: its verdicts on
+// transactions that jobs wait for, and the transactions that it has rejected. Those become jobs. One command writes a job and
+// inserts a marker with its name, so a job is made once, even if it is done and gone before a new host finds its record again.
 type outbox struct {
 	*run
-	wake   chan struct{} // capacity 1
-	report atomic.Pointer[outboxReport]
+	wake       chan struct{} // capacity 1
+	report     atomic.Pointer[outboxReport]
+	rejections rejectionCounts
+	lines      lineBudget
+
+	// These belong to the goroutine of loop. verdictAt is when it has last found a verdict, and drained says that no table is
+	// shared, and that the rejections of earlier settings have been handed over.
+	emptiedAt lastStamp
+	verdictAt time.Time
+	drained   bool
 }
 
 // outboxReport is what an outbox has done. It is immutable.
@@ -43,42 +52,26 @@ func (b *outbox) lastReport() outboxReport {
 	return outboxReport{}
 }
 
-// loop runs until ctx ends. Without a shared table, it ends when it has handed over what earlier settings have left.
+// loop runs until ctx ends.
 func (b *outbox) loop(ctx context.Context, reported chan struct{}) {
 	ticker := time.NewTicker(probeEvery)
 	defer ticker.Stop()
-	var handedAt lastStamp
 	for failed := false; ; {
-		var woken bool
-		select {
-		case <-ctx.Done():
+		woken, running := b.await(ctx, ticker.C)
+		if !running {
 			return
-		case <-ticker.C:
-		case <-b.wake:
-			woken = true
 		}
 		db := b.db.Load()
-		if db == nil {
+		if db == nil || b.router.State().Level < space.LevelSharedTables {
 			continue
 		}
-		records, ok := db.Source.(source.Sharer)
-		if !ok || b.router.State().Level < space.LevelSharedTables {
-			return
-		}
 		report := outboxReport{round: b.progress.rounds().Asked}
-		var err error
-		if stamp := db.stamps(ctx).Rows; woken || report.round != b.lastReport().round || !handedAt.covers(stamp) {
-			err = b.handOverAll(ctx, records)
-			handedAt.record(stamp, err == nil)
-		}
-		if err == nil && !db.shares() {
-			return
-		}
+		err := b.empty(ctx, db, woken || report.round != b.lastReport().round)
 		if err == nil {
 			report.waiting, err = b.countWaiting(ctx, db.tables)
 		}
 		if err != nil {
-			report.trouble = "rejected transactions may be waiting to become jobs: " + err.Error()
+			report.trouble = "jobs may be waiting for what the sink has written or rejected: " + err.Error()
 		}
 		if err == nil || failed { // one broken connection does not end a wait
 			if old := b.report.Swap(&report); old == nil || old.round != report.round {
@@ -87,6 +80,57 @@ func (b *outbox) loop(ctx context.Context, reported chan struct{}) {
 		}
 		failed = err != nil
 	}
+}
+
+// await blocks until the next tick, a signal or the end of ctx. Meanwhile it polls for verdicts, if there have just been some.
+func (b *outbox) await(ctx context.Context, tick <-chan time.Time) (woken, running bool) {
+	for {
+		var poll <-chan time.Time
+		if time.Since(b.verdictAt) < verdictsBusy {
+			poll = time.After(verdictPoll)
+		}
+		select {
+		case <-ctx.Done():
+			return false, false
+		case <-tick:
+			return false, true
+		case <-b.wake:
+			return true, true
+		case <-poll:
+		}
+		if found, _, err := b.carryOutAll(ctx, b.db.Load()); err != nil {
+			b.verdictAt, b.emptiedAt = time.Time{}, lastStamp{} // the next tick reports it
+		} else if found > 0 {
+			b.verdictAt = time.Now()
+		}
+	}
+}
+
+// empty carries out the sink's records, if the database has changed. If a wait has asked for it, none of those so far is put off.
+func (b *outbox) empty(ctx context.Context, db *database, asked bool) (err error) {
+	if b.drained && !b.takesVerdicts() {
+		return nil
+	}
+	stamp := db.stamps(ctx).Rows
+	if !asked && b.emptiedAt.covers(stamp) {
+		return nil
+	}
+	var found int
+	var left []source.Verdict
+	if asked {
+		found, err = b.finishVerdicts(ctx, db)
+	} else {
+		found, left, err = b.carryOutAll(ctx, db)
+	}
+	if found > 0 && err == nil {
+		b.verdictAt = time.Now()
+	}
+	if records, ok := db.Source.(source.Sharer); ok && !b.drained {
+		failure := b.handOverAll(ctx, records)
+		b.drained, err = failure == nil && !db.shares(), cmp.Or(err, failure)
+	}
+	b.emptiedAt.record(stamp, err == nil && len(left) == 0)
+	return err
 }
 
 func (b *outbox) handOverAll(ctx context.Context, records source.Sharer) error {
@@ -113,6 +157,10 @@ func (b *outbox) handOver(ctx context.Context, all []source.Rejection) (done []s
 	if !ok {
 		return nil, cluster.ErrUnavailable
 	}
+	jobs := decodeJobs(all)
+	if err := b.undoAnswers(ctx, jobs); err != nil {
+		return nil, err
+	}
 	positions := newPositions(len(b.router.State().Table))
 	calls := make([]*cluster.Call, len(all))
 	for i, r := range all {
@@ -129,8 +177,8 @@ func (b *outbox) handOver(ctx context.Context, all []source.Rejection) (done []s
 	}
 	b.router.Do(ctx, slices.Clone(calls))
 	for i, c := range calls {
-		if c.Err == nil {
-			c.Err = c.Reply.Err()
+		if c.Err = errorOf(c); c.Err == nil {
+			b.announce(&all[i], jobs[i])
 		}
 		if c.Err == nil || errors.Is(c.Err, space.ErrConflict) {
 			done = append(done, all[i].ID)
@@ -154,7 +202,8 @@ func (b *outbox) queueOf(ctx context.Context, name string) (*space.Definition, e
 	return nil, fmt.Errorf("create space %s: %w", want.Name, errors.Join(err, cluster.ErrUnavailable))
 }
 
-// countWaiting counts the jobs that are neither claimed nor waiting for a retry.
+// countWaiting counts the jobs in the queues that no function has ever been deployed for. A unit limits the attempts of the
+// others, whose backlog is that of any queue.
 func (b *outbox) countWaiting(ctx context.Context, tables []source.Table) (map[string]int, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -166,6 +215,9 @@ func (b *outbox) countWaiting(ctx context.Context, tables []source.Table) (map[s
 		queue, err := b.queueOf(ctx, t.Space)
 		if err != nil {
 			return nil, err
+		}
+		if queue.MaxAttempts > 0 {
+			continue
 		}
 		err = scan(ctx, b.router, queue.ID, nil, func(entries []space.Entry) error {
 			if waiting[t.Space] = min(waiting[t.Space]+len(entries), pageEntries); waiting[t.Space] == pageEntries {

@@ -170,7 +170,7 @@ func (r *txBatch) add(t Transaction, parts []*router.TxnPart, writes, last bool)
 		for i := range p.Ops {
 			o := &p.Ops[i]
 			o.Value = bytes.Clone(o.Value) // the caller may time out and reuse the slice
-			r.bytes += len(o.Key) + len(o.Value) + len(o.Place.History)
+			r.bytes += len(o.Key) + len(o.Value) + len(o.Place.History) + len(o.Place.Note)
 		}
 		r.ops[p.Partition] += len(p.Ops) + 1
 		last = last || r.ops[p.Partition] >= maxTxBatchOps

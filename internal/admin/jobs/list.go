@@ -31,7 +31,7 @@ type State string
 const (
 	Dead    State = "dead"    // in the dead-letter space
 	Running State = "running" // claimed by a worker
-	Waiting State = "waiting" // snoozed, rescheduled, or backing off before a retry
+	Waiting State = "waiting" // snoozed, rescheduled, backing off before a retry, or not yet in the tables
 	Ready   State = "ready"   // due, and not claimed yet
 )
 
@@ -46,7 +46,8 @@ type Job struct {
 	State State           `json:"state"`
 	// Attempts counts the failed attempts. For a dead job without a record of them, it is the queue's limit.
 	Attempts int               `json:"attempts"`
-	Due      time.Time         `json:"due,omitzero"` // of a waiting job, or a timer
+	Due      time.Time         `json:"due,omitzero"`     // of a waiting job, or a timer
+	Awaits   *jobstate.Awaits  `json:"awaits,omitempty"` // of a job that waits for the tables
 	Failure  *jobstate.Failure `json:"failure,omitempty"`
 	Value    json.RawMessage   `json:"value"` // without the reserved fields
 }
@@ -212,6 +213,9 @@ func (q *Queue) jobOf(e *space.Entry, state State, now time.Time) (j Job, err er
 	}
 	if state == Waiting {
 		j.Due = dueOf(e, now)
+	}
+	if j.Awaits = jobstate.AwaitsOf(fields); j.Awaits != nil {
+		j.Due = j.Awaits.Due
 	}
 	if state != Dead && jobstate.HasTimers(&q.def) {
 		j.Attempts, j.Due = jobstate.TimerAttempts(fields), jobstate.TimerDue(fields)

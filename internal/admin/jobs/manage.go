@@ -41,8 +41,13 @@ func (q *Queue) Cancel(ctx context.Context, key []byte) error {
 // job's attempts, and fails as Cancel does.
 //
 // A delay lasts an hour at most, and ends at a cold start. The time is therefore also written into the
-// entry, and a unit's worker that gets the job too early delays it again.
+// entry, and a unit's worker that gets the job too early delays it again. One that waits for the tables goes on doing so.
 func (q *Queue) Reschedule(ctx context.Context, key []byte, at time.Time) error {
+	if at.Year() <= 9999 {
+		if found, err := q.onUnstored(ctx, key, func(job *jobstate.Found) ([]space.Op, error) { return job.Reschedule(at) }); found || err != nil {
+			return q.explain(key, "job", err)
+		}
+	}
 	delay, ops := at.Sub(q.g.Wall()), []space.Op{q.op(space.OpWake, key)}
 	mark := space.Mutation{Code: space.MutUnset, Field: jobstate.DueField}
 	if delay > 0 {

@@ -68,7 +68,11 @@ func WithoutHistory(extra []byte) []byte {
 		return extra
 	}
 	mark.Place.History = ""
-	var kept []byte
+	return withMark(extra, &mark)
+}
+
+// withMark returns a copy of the numbered fields of a change in which mark replaces their own.
+func withMark(extra []byte, mark *Mark) (kept []byte) {
 	for fields := (reader{b: extra}); len(fields.b) > 0; {
 		rest := fields.b
 		if number, _ := fields.uvarint(), fields.bytes(); number == field {

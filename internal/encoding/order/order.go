@@ -72,12 +72,15 @@ type Place struct {
 	Absent bool
 	// History is empty unless the transaction has written the entry several times, and its client has sent that.
 	History History
+	// Note is empty, except on one write of a transaction that has something to tell a reader's sink.
+	Note Note
 }
 
-// These flags are added to the encoded Place.Txn, from the level of shared tables on.
+// These flags are added to the encoded Place.Txn, from the level of shared tables on. The note needs level 25.
 const (
 	placeAbsent = 1 << (32 + iota)
 	placeHistory
+	placeNote
 	placeEnd
 )
 
@@ -101,9 +104,15 @@ func (p Place) Append(dst []byte) []byte {
 	if p.History != "" {
 		first |= placeHistory
 	}
+	if p.Note != "" {
+		first |= placeNote
+	}
 	dst = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(dst, first), uint64(p.Write)), uint64(p.Deleted))
 	if p.History != "" {
 		dst = append(binary.AppendUvarint(dst, uint64(len(p.History))), p.History...)
+	}
+	if p.Note != "" {
+		dst = appendPrefixed(dst, string(p.Note))
 	}
 	return dst
 }
@@ -194,6 +203,10 @@ func (r *reader) place() Place {
 	if first&placeHistory != 0 {
 		p.History = History(r.bytes())
 		r.failed = r.failed || p.History == "" || len(p.History) > MaxHistoryBytes
+	}
+	if first&placeNote != 0 {
+		p.Note = Note(r.bytes())
+		r.failed = r.failed || p.Note == "" || len(p.Note) > MaxNoteBytes
 	}
 	r.failed = r.failed || first >= placeEnd
 	return p

@@ -127,7 +127,7 @@ func DueOf(value []byte) time.Time { return timeField(value, DueField) }
 
 // Strip returns a value without the reserved fields. It copies only a value that has one.
 func Strip(value []byte) []byte {
-	for _, name := range []string{FailureField, DueField} {
+	for _, name := range []string{FailureField, DueField, AwaitsField} {
 		if _, ok := msgp.Field(value, name); !ok {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
 const (
@@ -32,6 +33,16 @@ type Job struct {
 	Writes []Write
 	// Incomplete says that the values, and perhaps the last writes, did not fit into MaxJobBytes.
 	Incomplete bool
+	// Origin is zero unless the transaction was that of a call, or of a write with an idempotency key.
+	Origin order.Origin
+}
+
+// Pending is a transaction whose verdict a test has yet to give, in a grid whose tables are ordinary spaces.
+type Pending struct {
+	Number uint64 `grid:"number"`
+	// Job is the encoded Job in case that it is rejected, and Note the order.Note with its waiting jobs.
+	Job  []byte `grid:"job"`
+	Note []byte `grid:"note"`
 }
 
 // Write is what a transaction has done to an entry. Before and After are its fields, or nil if it was absent.
@@ -48,8 +59,14 @@ func Queue(name string) space.Definition {
 
 // Encode returns the fields of the job, whatever their size.
 func (j *Job) Encode() []byte {
-	b := msgp.AppendMapHeader(nil, 4)
-	b = msgp.AppendTime(msgp.AppendString(b, "at"), j.At)
+	fields, called := 4, j.Origin.Method != "" || len(j.Origin.Answer) > 0
+	if called {
+		fields++
+	}
+	b := msgp.AppendTime(msgp.AppendString(msgp.AppendMapHeader(nil, fields), "at"), j.At)
+	if called {
+		b = appendOrigin(msgp.AppendString(b, "origin"), &j.Origin)
+	}
 	b = msgp.AppendString(msgp.AppendString(b, "reason"), strings.ToValidUTF8(j.Reason[:min(len(j.Reason), maxReasonBytes)], "\ufffd"))
 	b = msgp.AppendArrayHeader(msgp.AppendString(b, "writes"), len(j.Writes))
 	for _, w := range j.Writes {
@@ -59,6 +76,30 @@ func (j *Job) Encode() []byte {
 		b = appendFields(msgp.AppendString(b, "before"), w.Before)
 	}
 	return msgp.AppendBool(msgp.AppendString(b, "incomplete"), j.Incomplete)
+}
+
+// appendOrigin appends the fields of an origin, in canonical order.
+func appendOrigin(b []byte, o *order.Origin) []byte {
+	b = msgp.AppendString(msgp.AppendString(msgp.AppendMapHeader(b, 6), "unit"), strings.ToValidUTF8(o.Unit, "\ufffd"))
+	b = msgp.AppendBytes(msgp.AppendString(b, "nonce"), o.Nonce)
+	b = appendKey(msgp.AppendString(b, "answer"), o.Answer)
+	b = msgp.AppendString(msgp.AppendString(b, "method"), strings.ToValidUTF8(o.Method, "\ufffd"))
+	b = msgp.AppendBytes(msgp.AppendString(b, "request"), o.Request)
+	return appendKey(msgp.AppendString(b, "request_id"), []byte(o.RequestID))
+}
+
+// originOf is the inverse of appendOrigin. A field that is absent, malformed or empty is nil.
+func originOf(value []byte) order.Origin {
+	read := func(name string) []byte {
+		if b, _, err := readKey(field(value, name)); err == nil && len(b) > 0 {
+			return b
+		}
+		return nil
+	}
+	return order.Origin{
+		Unit: string(read("unit")), Method: string(read("method")), RequestID: string(read("request_id")),
+		Request: read("request"), Answer: read("answer"), Nonce: read("nonce"),
+	}
 }
 
 // appendKey appends a key as a text if it is one, so that people can read it.
@@ -90,7 +131,7 @@ func appendFields(b, fields []byte) []byte {
 
 // WithoutValues returns a job that has only the keys, and only as many as fit into MaxJobBytes.
 func (j *Job) WithoutValues() *Job {
-	short, room := &Job{Reason: j.Reason, At: j.At, Incomplete: true}, MaxJobBytes-2*maxReasonBytes
+	short, room := &Job{Reason: j.Reason, At: j.At, Incomplete: true, Origin: j.Origin}, MaxJobBytes-2*maxReasonBytes-2*order.MaxOriginBytes
 	for _, w := range j.Writes {
 		if room -= len(w.Space) + len(w.Key) + writeOverhead; room < 0 {
 			break
@@ -106,7 +147,7 @@ func Decode(value []byte) (*Job, error) {
 	at, _, badTime := msgp.ReadTime(field(value, "at"))
 	incomplete, _, badFlag := msgp.ReadBool(field(value, "incomplete"))
 	n, rest, err := msgp.ReadArrayHeader(field(value, "writes"))
-	j := &Job{Reason: string(reason), At: at, Incomplete: incomplete}
+	j := &Job{Reason: string(reason), At: at, Incomplete: incomplete, Origin: originOf(field(value, "origin"))}
 	for err = errors.Join(err, badReason, badTime, badFlag); err == nil && n > 0; n-- {
 		name, _, badName := msgp.ReadString(field(rest, "space"))
 		key, _, badKey := readKey(field(rest, "key"))

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
@@ -31,6 +32,7 @@ type Host struct {
 	Deployments Deployments
 	// Database is set before any unit is deployed.
 	Database Database
+	standIns atomic.Pointer[StandIns]
 
 	mu       sync.Mutex
 	log      *slog.Logger

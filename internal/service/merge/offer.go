@@ -90,7 +90,7 @@ func (b *offerBuilder) add(changes []space.Change) error {
 		c.More, err = b.distanceToLast(command)
 	case marked && c.Txn != (space.TxnID{}):
 		// This may be the home of a two-phase commit, whose stamp is that of the whole transaction.
-		mark.Place.History = ""
+		mark.Place.History, mark.Place.Note = "", ""
 		c = space.Change{Seq: c.Seq, Op: space.Claimed, At: c.At, Txn: c.Txn, Extra: mark.AppendField(nil)}
 	default:
 		return nil

@@ -11,6 +11,8 @@ import (
 const (
 	// OldJob is how long a job may be ready without being claimed.
 	OldJob = 5 * time.Minute
+	// UnstoredJobAge is how long a job may wait for the tables.
+	UnstoredJobAge = time.Minute
 	// LateRun is how long after its time a scheduled run may still be failing, or not have begun.
 	LateRun = 30 * time.Second
 	// maxQuotedError limits the characters of an error in an alarm.
@@ -32,6 +34,8 @@ func jobsDead(v *View, raise func(Alarm)) {
 func jobsOld(v *View, raise func(Alarm)) {
 	for _, q := range v.Queues {
 		switch age := time.Duration(q.OldestSeconds * float64(time.Second)); {
+		case q.Unstored != nil && q.Unstored.Seconds >= UnstoredJobAge.Seconds():
+			raise(jobUnstored(v, &q))
 		case age < OldJob:
 		case q.Timers:
 			raise(Alarm{
@@ -50,6 +54,31 @@ func jobsOld(v *View, raise func(Alarm)) {
 			})
 		}
 	}
+}
+
+// jobUnstored tells a job whose transaction is still on its way from one that will get no verdict.
+func jobUnstored(v *View, q *Queue) Alarm {
+	job := q.Unstored
+	a := Alarm{
+		Where: "queue " + q.Name,
+		Says:  fmt.Sprintf("A job of queue %s has waited for %s until its transaction is in the tables of reader %s.", q.Name, roughSeconds(job.Seconds), job.Reader),
+	}
+	sink := slices.IndexFunc(v.Sinks, func(s Sink) bool { return s.Name == job.Reader })
+	switch {
+	case sink >= 0 && v.Sinks[sink].DeadLetters > 0:
+		a.Do, a.Command = "It runs when its dead letter is replayed, and is removed when that is dropped. To see the letters:", v.command("pump dead list "+shellWord(job.Reader))
+	case sink >= 0 && (v.Sinks[sink].Paused || v.Sinks[sink].Trouble != "" || v.Sinks[sink].LagMillis >= UnstoredJobAge.Milliseconds()/2):
+		a.Do, a.Command = "It runs once the sink has caught up. To see why that is behind:", v.command("pump status")
+	case slices.ContainsFunc(v.Readers, func(r Reader) bool {
+		return r.Name == job.Reader && (r.State != ReaderFollowing || len(r.Differences) > 0)
+	}):
+		a.Do, a.Command = "It may run once the reader works again. To see why it does not:", v.command("reader status "+shellWord(job.Reader))
+	default:
+		a.Says += " The sink has left no verdict on it, as after a resync or a restore."
+		a.Do = "Look for its rows in the tables. If they are there, let it run with spacegrid jobs release, and otherwise remove it with jobs cancel. To list such jobs:"
+		a.Command = v.command("jobs list " + shellWord(q.Name) + " --state waiting")
+	}
+	return a
 }
 
 func queueUnfit(v *View, raise func(Alarm)) {

@@ -20,7 +20,7 @@ type Queue struct {
 type Jobs struct {
 	Ready   int `json:"ready"`
 	Running int `json:"running"`
-	Waiting int `json:"waiting"` // snoozed, rescheduled, or backing off
+	Waiting int `json:"waiting"` // snoozed, rescheduled, backing off, or not yet in the tables
 	Dead    int `json:"dead"`
 	// OldestSeconds is a lower bound on how long the first ready job of some partition has been ready.
 	OldestSeconds float64 `json:"oldest_seconds"`
@@ -28,6 +28,14 @@ type Jobs struct {
 	Failure *jobstate.Failure `json:"failure,omitempty"`
 	// Timers says that the jobs are timers, which are never claimed. Ready is then a lower bound.
 	Timers bool `json:"timers,omitempty"`
+	// Unstored is the job that has waited longest for the tables, of those that were examined, or nil.
+	Unstored *UnstoredJob `json:"unstored,omitempty"`
+}
+
+// UnstoredJob is a job that waits until its transaction is in the tables of a reader.
+type UnstoredJob struct {
+	Reader  string  `json:"reader"`
+	Seconds float64 `json:"seconds"`
 }
 
 // Plus returns the jobs of two sets of partitions.
@@ -35,7 +43,12 @@ func (j Jobs) Plus(o Jobs) Jobs {
 	if j.Failure == nil || o.Failure != nil && o.Failure.Last.After(j.Failure.Last) {
 		j.Failure = o.Failure
 	}
-	return Jobs{j.Ready + o.Ready, j.Running + o.Running, j.Waiting + o.Waiting, j.Dead + o.Dead, max(j.OldestSeconds, o.OldestSeconds), j.Failure, j.Timers || o.Timers}
+	if j.Unstored == nil || o.Unstored != nil && o.Unstored.Seconds > j.Unstored.Seconds {
+		j.Unstored = o.Unstored
+	}
+	return Jobs{
+		j.Ready + o.Ready, j.Running + o.Running, j.Waiting + o.Waiting, j.Dead + o.Dead, max(j.OldestSeconds, o.OldestSeconds), j.Failure, j.Timers || o.Timers, j.Unstored,
+	}
 }
 
 // sumJobs fills in the queues and schedules from the content of all groups.

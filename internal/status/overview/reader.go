@@ -3,6 +3,7 @@ package overview
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,6 +71,8 @@ type Reader struct {
 	LookupTrouble string `json:"lookup_trouble,omitempty"`
 	// IDTrouble names a table whose reserve of ids is less than half full, and says why it cannot be filled.
 	IDTrouble string `json:"id_trouble,omitempty"`
+	// LastRejection has the keys and the reason of the last transaction that a shared table has rejected within 15 minutes.
+	LastRejection string `json:"last_rejection,omitempty"`
 
 	rounds Rounds // no exported field, because package grid publishes this type
 }
@@ -123,8 +126,10 @@ type ReaderTable struct {
 	// Follow says of a table that the grid writes that its entries get the changes of other writers.
 	Follow bool `json:"follow,omitempty"`
 	Loaded bool `json:"loaded"`
-	// Rejected counts the rejected transactions of a shared table that no function has taken, up to 1,024.
+	// Rejected counts the rejected transactions of a shared table that wait because it has no function, up to 1,024.
 	Rejected int `json:"rejected,omitempty"`
+	// Rejections counts all that this host has passed on.
+	Rejections uint64 `json:"rejections,omitempty"`
 	// Rows counts those that the host's last load has copied, of about Estimate.
 	Rows     int64 `json:"rows"`
 	Estimate int64 `json:"estimate"`
@@ -258,7 +263,31 @@ func rejectionsWaiting(v *View, r *Reader) Alarm {
 			}
 		}
 	}
-	return Alarm{}
+	return recentRejections(v, r)
+}
+
+// recentRejections tells of transactions that were undone, and of how many their functions have yet to handle.
+func recentRejections(v *View, r *Reader) Alarm {
+	if r.LastRejection == "" {
+		return Alarm{}
+	}
+	var count uint64
+	var backlog int
+	for _, t := range r.Tables {
+		count += t.Rejections
+		if at := slices.IndexFunc(v.Queues, func(q Queue) bool { return q.Name == rejected.Queue(t.Space).Name }); at >= 0 {
+			backlog += v.Queues[at].Ready + v.Queues[at].Running + v.Queues[at].Waiting
+		}
+	}
+	a := Alarm{
+		Says:    fmt.Sprintf("The tables of reader %s have rejected %s that the grid had acknowledged. The last wrote %s.", r.Name, some(count, "transaction"), r.LastRejection),
+		Do:      "Find out who else writes those rows. The database lists them in spacegrid.rejected_write, and the alarm ends 15 minutes after the last. To see the latest:",
+		Command: v.command("events"),
+	}
+	if backlog > 0 {
+		a.Says += fmt.Sprintf(" Their function has yet to handle %d.", backlog)
+	}
+	return a
 }
 
 func readerReloaded(v *View, r *Reader) Alarm {

@@ -17,6 +17,9 @@ import (
 // maxTables is how many tables one reader takes.
 const maxTables = 256
 
+// rejectionsSource is the file that only an application with shared tables has.
+const rejectionsSource = "rejected.go"
+
 //go:embed templates
 var templates embed.FS
 
@@ -103,6 +106,9 @@ func (app *Tables) Files(name string) (map[string][]byte, error) {
 	files, placeholders := map[string][]byte{}, app.placeholders(name)
 	for _, t := range all {
 		file := strings.TrimSuffix(t.Name(), ".tmpl")
+		if file == rejectionsSource && app.owner != source.OwnerShared {
+			continue
+		}
 		text, err := templates.ReadFile("templates/" + t.Name())
 		files[file] = []byte(placeholders.Replace(string(text)))
 		if err == nil && strings.HasSuffix(file, ".go") {

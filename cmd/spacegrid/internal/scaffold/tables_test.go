@@ -44,6 +44,11 @@ func TestForTables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	shared, err := ForTables(described, source.OwnerShared).Files("sample")
+	if err != nil || files[rejectionsSource] != nil || !bytes.Contains(shared["main.go"], []byte("\thandleRejections(u)\n")) {
+		t.Fatalf("only an application with shared tables handles rejections: %v\n%s", err, shared["main.go"])
+	}
+	files[rejectionsSource] = shared[rejectionsSource] // so that it is compiled and run too
 	for name, text := range files {
 		if *update {
 			put(t, filepath.Join("sample", name), text)

@@ -10,7 +10,7 @@ import (
 // placeholders returns the replacements for the files in templates. Package text/template would make the linker keep
 // every exported method of the command.
 func (app *Tables) placeholders(name string) *strings.Replacer {
-	var imports, warning, sampleImport, sampleInsert, sampleCount string
+	var imports, warning, sampleImport, sampleInsert, sampleCount, rejections, rejectionsFile string
 	if app.uses("time.Time") {
 		imports = "\n\"time\""
 	}
@@ -20,12 +20,17 @@ func (app *Tables) placeholders(name string) *strings.Replacer {
 	if app.owner != source.OwnerDatabase {
 		warning = "\n**What you write to a space reaches its table.** Without `--postgres`, the tables are empty spaces.\n"
 	}
+	if app.owner == source.OwnerShared {
+		rejections, rejectionsFile = "\nhandleRejections(u)", "\n| `"+rejectionsSource+"` | the function for transactions that the database undoes after a conflict with SQL |"
+	}
 	if t := app.sample(); t != nil {
 		sampleImport, sampleInsert, sampleCount = `"`+Module+`/grid"`, t.sampleInsert(), fmt.Sprintf(" || rows[%q] != 1", t.Space)
 	}
 	return strings.NewReplacer(
 		"{{.Name}}", name, "{{.FirstSpace}}", app.tables[0].Space, "{{.Warning}}", warning, "{{.Imports}}", imports,
 		"{{.SampleImport}}", sampleImport, "{{.SampleInsert}}", sampleInsert, "{{.SampleCount}}", sampleCount,
+		"{{.Rejections}}", rejections, "{{.RejectionsFile}}", rejectionsFile,
+		"{{.SpaceNames}}", app.each(func(t *table) string { return fmt.Sprintf("%q,", t.Space) }),
 		"{{.Spaces}}", app.each(func(t *table) string { return fmt.Sprintf("%s *grid.Space[%s]", t.Variable, t.Type) }),
 		"{{.Counters}}", app.each(func(t *table) string { return fmt.Sprintf("%q: t.%s.Count,", t.Space, t.Variable) }),
 		"{{.Declarations}}", app.each(app.declaration), "{{.Structs}}", app.each((*table).structText),

@@ -36,7 +36,7 @@ function Jobs({ queue, state, onChange }) {
     ${jobs.length > 0 && html`<${Table} label="Jobs" rows=${jobs} id=${(j) => keyText(j.key)} columns=${[
       ['Key and value', (j) => html`<code>${clip(keyText(j.key))}</code><small><code>${valueText(j.value)}</code></small>`, 'cut'],
       ['Attempts', (j) => count(j.attempts), 'number'],
-      ...state === 'waiting' ? [['Due', (j) => when(j.due), 'dim']] : [],
+      ...state === 'waiting' ? [['Due', (j) => j.awaits ? 'once stored' : when(j.due), 'dim']] : [],
       ['Last error', (j) => failure(j.failure), 'prose'],
       ['Actions', (j) => state !== 'running' && html`
         ${state === 'dead' && html`<button data-key="r" onClick=${() => action.run(() => act(j, 'retry', {}, 'is back in its queue'))}>Retry</button>`}

@@ -55,7 +55,7 @@ function Readers({ readers }) {
     <${Table} label="Readers" rows=${readers} id=${(r) => r.name} columns=${[
       ['Reader', (r) => html`<b>${r.name}</b><small>${r.kind}${r.host && ` on ${r.host}`}</small>`],
       ['State', (r) => html`<span title=${r.trouble ?? r.lookup_trouble}><${State} is=${r.state} /></span>`],
-      ['Spaces', (r) => (r.tables ?? []).map((t) => html`<small>${t.space}: ${loadOf(t)}, owned by the ${t.owner}</small>`), 'prose'],
+      ['Spaces', (r) => (r.tables ?? []).map((t) => html`<small>${t.space}: ${loadOf(t)}, ${t.owner === 'shared' ? 'shared with SQL' : `owned by the ${t.owner}`}</small>`), 'prose'],
       ['Lag', (r) => millis(r.lag_ms), 'number'],
       ['Log kept', (r) => bytes(r.retained_bytes), 'number'],
       ['Dead letters', (r) => count(r.dead_letters), 'number'],

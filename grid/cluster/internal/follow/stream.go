@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -293,6 +294,9 @@ func (s *followStream) pick(pl *followCursor, changes []space.Change) (wanted []
 // changes sends a possibly empty list of changes, and the position after them.
 func (s *followStream) changes(pl *followCursor, changes []space.Change, p *group.Hosted) error {
 	pl.told, pl.since = pl.at.Seq, time.Now()
+	for i := range changes {
+		changes[i].Extra = order.WithoutNote(changes[i].Extra) // it may have a request, which is not the subscriber's to read
+	}
 	it := rpc.FollowItem{Kind: rpc.FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
 	if n := len(changes); n > 0 {
 		if wall := p.EpochInfo().ZeroAt(changes[n-1].Seq); wall != 0 {

@@ -234,7 +234,7 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
-	case "reader-status", "backup-status", "backup-pending", "reader-ids": // too frequent for the audit log
+	case "reader-status", "backup-status", "backup-pending", "reader-ids", "reader-watermarks": // too frequent for the audit log
 		return s.inner.Operate(ctx, request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))

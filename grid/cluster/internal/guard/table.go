@@ -29,6 +29,8 @@ var operateRights = map[string]access.Right{
 	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
 	"backup-remove": access.Operate, "backup-pending": access.Operate, "backup-check": membersOnly,
 	"site-switch": access.Grant, "site-resume": access.Grant, "site-rejoin": access.Grant, "site-member": membersOnly,
+	"reader-watermarks": access.Monitor,
+
 	"reader-ids": access.Write, // on the whole space that it names
 	"durable":    access.LoggedIn,
 	access.Do:    access.LoggedIn, // and what access.VerbRights says

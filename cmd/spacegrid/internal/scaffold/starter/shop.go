@@ -101,9 +101,10 @@ func (s *shop) place(ctx context.Context, tx *grid.Tx, p Purchase) (Order, error
 	return o, errors.Join(s.orders.In(tx).Write(o), s.packing.Set(tx, o.ID, o.Placed.Add(packingTime), Shipment{Order: o.ID, Count: o.Count}))
 }
 
-// pack is a method too. The timer that place has set calls it, exactly once.
+// pack is a method too. The timer that place has set calls it, exactly once. Its job waits until the order is in its table, so
+// nothing is shipped for one that the database refuses. Write a payment in the same way.
 func (s *shop) pack(_ context.Context, tx *grid.Tx, shipment Shipment) (Order, error) {
-	if err := s.shipments.In(tx).Write(shipment); err != nil {
+	if err := s.shipments.In(tx).WriteAfterStored(shipment); err != nil {
 		return Order{}, err
 	}
 	return s.orders.In(tx).Change(shipment.Order, grid.Set("status", "packed"))
