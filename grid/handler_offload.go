@@ -141,7 +141,8 @@ func (h *hostedHandler) permit(ctx context.Context, who *access.Who, result *wor
 
 // reportDeclined warns once if workers cannot run a method for lack of a right. It would otherwise not scale in silence.
 func (h *hostedHandler) reportDeclined(err error) {
-	if access.Refused(err) {
+	// A worker is told only of the spaces for which its user has a rule. On a member, ErrNoSpace passes by itself.
+	if access.Refused(err) || errors.Is(err, ErrNoSpace) && h.g.node == nil && h.g.secured() {
 		h.task.WarnOnce(hosting.Topic{Space: "\x00workers"}, "a worker lacks a right that a method needs, so members run such calls", "err", err,
 			"hint", "declare it with Unit.Needs, and grant the rules of --print-rules to the workers' user")
 	}
@@ -166,9 +167,9 @@ func importResult(tx *Tx, s offloadSource, result *workerrun.Result, abandon fun
 	}
 	switch result.Outcome {
 	case workerrun.Refused:
-		return nil, &HandlerError{Code: result.Code, Message: string(result.Body)}
+		return nil, rpc.ReceivedError(result.Code, string(result.Body))
 	case workerrun.Failed:
-		return nil, errors.New(string(result.Body))
+		return nil, workerFailure{rpc.ReceivedError(result.Code, string(result.Body))}
 	default:
 		return result.Body, nil
 	}

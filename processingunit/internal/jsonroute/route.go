@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
@@ -17,15 +18,19 @@ const responseBytes = 256
 
 // Config is the part of a route that does not depend on its types.
 type Config struct {
-	Pattern string   // of http.ServeMux, with a method
-	Origins []string // the other origins whose pages may call it
-	Strict  bool     // unknown fields are refused
+	Pattern string // of http.ServeMux, with a method
+	// Unit and Name are those of the function.
+	Unit, Name string
+	Origins    []string // the other origins whose pages may call it
+	Strict     bool     // unknown fields are refused
 	// Method says that the function is a transaction with a routing key, and not a service.
 	Method bool
+	// Refusals are the codes that the function declares, and LoginRefusals those of its logins. Either is nil if none are declared.
+	Refusals, LoginRefusals []string
 	// Transient reports whether an error of the grid is worth a retry.
 	Transient func(error) bool
-	// Report gets the cause of a response with a status of 500 or more, before it is written.
-	Report func(w http.ResponseWriter, cause error)
+	// Report gets the cause that a response hides, and the id that it has instead, before it is written.
+	Report func(w http.ResponseWriter, request string, cause error)
 }
 
 // Function is what a route calls.
@@ -40,7 +45,9 @@ type Route struct {
 	pattern pattern
 	origins *originPolicy
 	// keyField is the stored name of a method's routing key.
-	keyField string
+	keyField          string
+	request, response reflect.Type
+	hasLogin          bool
 	// run serves a request up to the function's response. With lookup, it only asks for a recorded one.
 	run func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem)
 }
@@ -52,6 +59,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 	if err != nil {
 		return nil, err
 	}
+	rt.response, rt.hasLogin = reflect.TypeFor[Response](), login != nil
 	rt.run = func(w http.ResponseWriter, r *http.Request, lookup bool) (any, *problem) {
 		var request Request
 		if p := rt.decode(w, r, &request); p != nil {
@@ -61,7 +69,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 		if login != nil {
 			var err error
 			if user, err = login(r, &request); err != nil {
-				return nil, rt.problemOfLogin(err)
+				return nil, rt.identify(rt.problemOfLogin(err), &request)
 			}
 		}
 		id, p := rt.prepareCall(r, user, &request)
@@ -73,7 +81,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 		}
 		response, err := call(r.Context(), f, id, request)
 		if err != nil {
-			p := rt.problemOfCall(err, &request, id != "")
+			p := rt.identify(rt.problemOfCall(err, &request, id != ""), &request)
 			p.recorded = lookup && rt.isRecorded(err)
 			return nil, p
 		}
@@ -83,7 +91,7 @@ func New[Request, Response any](c Config, f Function[Request, Response], login f
 }
 
 func newRoute(c Config, request reflect.Type) (_ *Route, err error) {
-	rt := &Route{config: c}
+	rt := &Route{config: c, request: request}
 	if rt.pattern, err = parsePattern(c.Pattern); err != nil {
 		return nil, err
 	}
@@ -109,9 +117,26 @@ func call[Request, Response any](ctx context.Context, f Function[Request, Respon
 	return f.CallOnce(ctx, id, request)
 }
 
+// identify gives a problem the id of its request, if it hides a cause. One of overload needs none, and must stay cheap.
+func (rt *Route) identify(p *problem, request any) *problem {
+	if p.cause == nil || p.status == http.StatusServiceUnavailable {
+		return p
+	}
+	var key []byte
+	if rt.config.Method {
+		key, _ = gocodec.RoutingKey(request, grid.Key) // after an error no function has run, so any id will do
+	}
+	body, _ := grid.Marshal(request)
+	p.Request = errcode.RequestID(rt.config.Unit, rt.config.Name, key, body)
+	return p
+}
+
 // ServeHTTP serves a request that [Route.Admit] has let through, in this process or another.
 func (rt *Route) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response, p := rt.run(w, r, false)
+	if p != nil && p.ofApplication {
+		rt.checkDeclared(r.Context(), p)
+	}
 	rt.answer(w, response, p)
 }
 
@@ -124,9 +149,10 @@ func (rt *Route) answer(w http.ResponseWriter, response any, p *problem) {
 			return
 		}
 		p = failed(effectDone, fmt.Errorf("the response has no JSON: %w", err))
+		p.Request = errcode.RequestID(rt.config.Unit, rt.config.Name, nil, []byte(err.Error()))
 	}
 	if p.cause != nil {
-		rt.config.Report(w, p.cause)
+		rt.config.Report(w, p.Request, p.cause)
 	}
 	writeProblem(w, p)
 }
@@ -137,6 +163,8 @@ func WriteError(w http.ResponseWriter, r *http.Request, status int, text string)
 	switch status {
 	case http.StatusServiceUnavailable:
 		p = unavailable(effectNone, nil)
+	case http.StatusInternalServerError:
+		p = failed(effectUnknown, nil)
 	case http.StatusBadGateway:
 		p = indeterminate(r.Header.Get(keyHeader) != "", nil)
 	}

@@ -47,22 +47,32 @@ func applications() []Suite {
 			),
 		},
 		{
-			Name: "waiting-page", About: "in a browser, a visitor of the shop of `spacegrid new` waits, reloads, is admitted and buys",
+			Name: "waiting-page", About: "in a browser, a visitor of the shop of `spacegrid new` waits, reloads, is admitted and buys, also in a frame of another site",
 			Kind: Long, Needs: []Need{node, chromium}, Cores: OneCore, Usual: 2 * minute, Builds: []string{browserTools, Binary},
 			steps: runs(
 				sh(`$(GO) build -o bin/starter ./cmd/spacegrid/internal/scaffold/starter`),
-				proof(chaos+"pages", "^TestAVisitorWaits$", `-count=1 -timeout 20m -starter "$PWD/bin/starter"`),
+				proof(chaos+"pages", "^TestAVisitorWaits", `-count=1 -timeout 20m -starter "$PWD/bin/starter"`),
 			),
 		},
 		{
 			Name: "outside", About: "install from git, the archive and npm into empty directories, and follow the tutorial and the guide",
 			Kind: Long, Needs: []Need{node, postgres}, Cores: Computes, Usual: 9 * minute,
-			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient")),
+			steps: runs(proof("./internal/proof/outside", "", uncached+"-outside").maySkip("TestPythonClient", "TestGeneratedClientsBuyASeat")),
 		},
 		{
 			Name: "openapi-python", About: "call a method through a Python client that is generated from `/openapi.json`",
 			Kind: Long, Needs: []Need{python}, Cores: OneCore, Usual: minute,
 			steps: runs(proof("./internal/proof/outside", "^TestPythonClient$", "-count=1 -timeout 20m -python")),
+		},
+		{
+			Name: "openapi-sale", About: "buy seats of the guide's sale through generated Python and TypeScript clients",
+			Kind: Long, Needs: []Need{python, node, postgres}, Cores: OneCore, Usual: 2 * minute,
+			steps: runs(proof("./internal/proof/outside", "^TestGeneratedClientsBuyASeat$", "-count=1 -timeout 20m -clients")),
+		},
+		{
+			Name: "released-errors", About: "callers and members of 0.7.0 and of this version recognize each other's errors",
+			Kind: Long, Cores: Computes, Usual: 2 * minute,
+			steps: runs(proof("./internal/proof/released", "^TestErrorsAcrossReleases$", "-count=1 -timeout 20m -errors.release=a44dc660")),
 		},
 		{
 			Name: "live-bench", About: "10,000 subscribers of a live route, beside those of the HTTP port",
