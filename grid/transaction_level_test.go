@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -116,4 +117,27 @@ func dialAt(t *testing.T, level space.Level) *grid.Grid {
 	t.Cleanup(func() { g.Close() })
 	grid.LimitLevel(g, level)
 	return g
+}
+
+// Below level 25 a job cannot wait for the tables, and its transaction changes nothing.
+func TestJobAfterStoredNeedsItsLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := dialAt(t, space.LevelIndexChecks-1)
+		purses, err := grid.OpenSpace[purse](t.Context(), g, "purses")
+		if err != nil {
+			t.Fatal(err)
+		}
+		job, err := grid.FieldsOf(map[string]any{"n": 1})
+		if err == nil {
+			err = g.Transact(t.Context(), func(tx *grid.Tx) error {
+				return tx.WriteAfterStored("purses", grid.Entry{Key: []byte("a"), Kind: grid.Fields, Value: job})
+			})
+		}
+		if !errors.Is(err, grid.ErrInvalid) || !strings.Contains(err.Error(), "upgrade finish") {
+			t.Errorf("the transaction gets %v", err)
+		}
+		if _, err := purses.Read(t.Context(), "a"); !errors.Is(err, grid.ErrNotFound) {
+			t.Errorf("a read of the job gets %v", err)
+		}
+	})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
-// stay is a row, the request that makes it, and the job that bills it. The bills of one guest are a group.
-type stay struct {
+// lodging is a row, the request that makes it, and the job that bills it. The bills of one guest are a group.
+type lodging struct {
 	Room  string `grid:"room,key"`
 	Guest string `grid:"guest"`
 }
@@ -28,8 +28,8 @@ type invoice struct {
 }
 
 var (
-	bookRoom = processingunit.Method[stay, string]{Unit: "hotel", Name: "book"}
-	billRoom = processingunit.Method[stay, string]{Unit: "hotel", Name: "bill"}
+	bookRoom = processingunit.Method[lodging, string]{Unit: "hotel", Name: "book"}
+	billRoom = processingunit.Method[lodging, string]{Unit: "hotel", Name: "bill"}
 )
 
 // inn records what its jobs and its function for rejections have got.
@@ -56,18 +56,18 @@ func (h *inn) take() (got []string) {
 
 func (h *inn) unit() *processingunit.Unit {
 	u := processingunit.New("hotel")
-	bookings, bills := processingunit.Table[stay](u, "bookings", processingunit.Shared), processingunit.Space[invoice](u, "bills")
-	bookRoom.Handle(u, func(_ context.Context, tx *grid.Tx, b stay) (string, error) {
+	bookings, bills := processingunit.Table[lodging](u, "bookings", processingunit.Shared), processingunit.Space[invoice](u, "bills")
+	bookRoom.Handle(u, func(_ context.Context, tx *grid.Tx, b lodging) (string, error) {
 		return b.Room, errors.Join(bills.In(tx).WriteAfterStored(invoice(b)), bookings.In(tx).Write(b))
 	})
-	billRoom.Handle(u, func(_ context.Context, tx *grid.Tx, b stay) (string, error) {
+	billRoom.Handle(u, func(_ context.Context, tx *grid.Tx, b lodging) (string, error) {
 		return b.Room, bills.In(tx).WriteAfterStored(invoice(b))
 	})
 	processingunit.Claim(u, bills, func(_ context.Context, job *processingunit.Job[invoice]) error {
 		return h.record("bill %s %s", job.Value.Room, job.Value.Guest)
 	}, processingunit.WorkOptions{})
 	processingunit.OnRejected(u, "bookings", func(_ context.Context, _ *grid.Tx, r processingunit.Rejection) error {
-		var b stay
+		var b lodging
 		return errors.Join(grid.Unmarshal(r.Request, &b), h.record("rejected %s.%s %s %v", r.Unit, r.Method, r.RequestID, b))
 	}, processingunit.WorkOptions{})
 	return u
@@ -78,8 +78,8 @@ func TestJobAfterStoredWithoutADatabase(t *testing.T) {
 	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
 		var h inn
 		c.Deploy(h.unit)
-		must(bookRoom.Call(t.Context(), c.Dial(), stay{"1", "ann"}))
-		if _, err := billRoom.Call(t.Context(), c.Dial(), stay{"2", "ann"}); err == nil || !strings.Contains(err.Error(), "its transaction writes none") {
+		must(bookRoom.Call(t.Context(), c.Dial(), lodging{"1", "ann"}))
+		if _, err := billRoom.Call(t.Context(), c.Dial(), lodging{"2", "ann"}); err == nil || !strings.Contains(err.Error(), "its transaction writes none") {
 			t.Errorf("a job without a row gets %v", err)
 		}
 		if got := h.take(); !slices.Equal(got, []string{"bill 1 ann"}) {
@@ -95,10 +95,10 @@ func TestGridtestRejectsATransaction(t *testing.T) {
 		var h inn
 		c.Deploy(h.unit)
 		ctx, g := t.Context(), c.Dial()
-		bookings, bills := must(grid.OpenSpace[stay](ctx, g, "bookings")), must(grid.OpenSpace[invoice](ctx, g, "bills"))
-		must(bookings.Write(ctx, stay{"1", "office"}))
+		bookings, bills := must(grid.OpenSpace[lodging](ctx, g, "bookings")), must(grid.OpenSpace[invoice](ctx, g, "bills"))
+		must(bookings.Write(ctx, lodging{"1", "office"}))
 		c.PauseTables()
-		requests := []stay{{"1", "ann"}, {"2", "bob"}, {"1", "cat"}, {"3", "bob"}}
+		requests := []lodging{{"1", "ann"}, {"2", "bob"}, {"1", "cat"}, {"3", "bob"}}
 		for i, b := range requests {
 			must(bookRoom.CallOnce(ctx, g, fmt.Sprint("r", i), b))
 		}

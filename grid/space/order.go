@@ -48,15 +48,20 @@ func (p *Partition) setCommit(c *Command) {
 	}
 }
 
-// appendMark appends the mark of a change to its numbered fields.
+// appendMark appends the mark of a change to its numbered fields. A change with too many of those could not be decoded, so beside
+// thousands of bytes of defaults a note loses its request, and then all. Its jobs then get no verdict, and wait under an alarm.
 func (p *Partition) appendMark(extra []byte, at order.Place) []byte {
+	const restamped = 32 // a sink's merger gives the change another stamp
 	mark := p.commit
 	mark.Place = at
 	for {
 		p.prep.marked = mark.AppendField(append(p.prep.marked[:0], extra...))
-		switch { // a change whose numbered fields are too long could not be decoded
-		case mark.Place.Note == "" || len(p.prep.marked) <= MaxExtraBytes:
+		if mark.Place.Note == "" || len(p.prep.marked) <= MaxExtraBytes-restamped {
 			return p.prep.marked
+		}
+		switch short := mark.Place.Note.WithoutRequest(); {
+		case len(short) < len(mark.Place.Note):
+			mark.Place.Note = short
 		case mark.Place.History != "":
 			mark.Place.History = ""
 		default:

@@ -352,7 +352,7 @@ func TestRepeatOfARejectedWriteOverHTTP(t *testing.T) {
 	t.Parallel()
 	s := newShop(t, `CREATE TABLE plain (id int PRIMARY KEY, n int CHECK (abs(n) < 10));
 		CREATE TABLE checked (id int PRIMARY KEY, n int UNIQUE CHECK (abs(n) < 10))`)
-	s.read("[{table: plain, owner: shared}, {table: checked, owner: shared, constraints: true}]")
+	s.read("{table: plain, owner: shared}, {table: checked, owner: shared, constraints: true}")
 	send := func(want map[string]int) {
 		for _, table := range []string{"plain", "checked"} {
 			for n, status := range want {

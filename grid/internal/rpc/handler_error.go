@@ -11,7 +11,7 @@ import (
 type HandlerError struct {
 	Message string
 	// Code is what programs branch on, such as "sold-out"; it may be empty. The grid's own
-	// are "panic", "timeout", "id-reused" and those that begin with "grid.".
+	// are "panic", "timeout", "id-reused", "undone" and those that begin with "grid.".
 	Code string
 
 	class errorClass

@@ -80,6 +80,18 @@ func (n Note) From(o Origin) Note {
 	return n + Note(appendPrefixed(append(make([]byte, 0, len(value)+header), noteOrigin), value))
 }
 
+// WithoutRequest returns n without the request and its id.
+func (n Note) WithoutRequest() (short Note) {
+	if a, ok := n.Awaited(); ok {
+		short, _ = short.With(&a) // they have fitted before
+	}
+	if o, ok := n.Origin(); ok {
+		o.RequestID, o.Request = "", nil
+		short = short.From(o)
+	}
+	return short
+}
+
 // Awaited returns the waiting jobs of n, and reports whether it has any.
 func (n Note) Awaited() (a Awaited, ok bool) {
 	value, ok := fieldOf([]byte(n), noteAwaited)

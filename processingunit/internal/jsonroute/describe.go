@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 	"github.com/spacegrid/spacegrid/internal/entry/schema"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
@@ -19,7 +20,7 @@ const anyCode = ""
 
 // The codes of refusals that the grid adds to those of a method, and that a waiting room's tickets do.
 var (
-	methodCodes = []string{"id-reused", "undone"}
+	methodCodes = []string{"id-reused", rejected.CodeUndone}
 	ticketCodes = []string{"ticket-spent", "ticket-invalid"}
 )
 
