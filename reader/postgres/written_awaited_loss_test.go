@@ -37,7 +37,8 @@ func TestJobWaitsOverARestartAndARestore(t *testing.T) {
 	}
 	s.pause(true)
 	s.order(tillRequest{ID: 1})
-	s.order(tillRequest{ID: 2, Amount: 102})
+	s.order(tillRequest{ID: 2})
+	s.sql("INSERT INTO t VALUES (2, 50)")
 	var saved bytes.Buffer
 	s.must(s.g.Backup(s.bounded(), &saved))
 
@@ -53,7 +54,7 @@ func TestJobWaitsOverARestartAndARestore(t *testing.T) {
 	reopen(restored)
 	s.want("", "1 2")
 	s.pause(false)
-	_, err = manage.ResumeReader(s.bounded(), s.g, s.name, manage.Side{})
+	_, err = manage.ResumeReader(s.bounded(), s.g, s.name, manage.Side{Keep: source.OwnerGrid})
 	s.must(err)
 	s.order(tillRequest{ID: 3})
 	s.converge()
