@@ -163,7 +163,7 @@ func readerAdvice(s *grid.ReaderStatus) (lines []string) {
 	for _, t := range s.Tables {
 		if t.Rejections > 0 {
 			lines = append(lines, fmt.Sprintf("table %s has rejected acknowledged transactions (%d since %s became the host); the database lists them in spacegrid.rejected_write",
-				t.Table, t.Rejections, r.Host))
+				t.Table, t.Rejections, s.Host))
 		}
 		if t.Rejected > 0 {
 			lines = append(lines, fmt.Sprintf("rejected transactions of table %s wait for a function (%d); list them with: spacegrid query %s --allow-scan",
