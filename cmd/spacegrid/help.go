@@ -19,7 +19,7 @@ var helpGroups = []helpGroup{
 	{"Use queues, locks and channels", "claim ack nack extend lock leader allow publish subscribe"},
 	{"Connect databases and brokers", "reader sink pump writer"},
 	{"Run a cluster", "serve config members member scale upgrade"},
-	{"Monitor", "status doctor top events"},
+	{"Monitor", "status doctor top events history"},
 	{"Back up and recover", "backup site store recover"},
 	{"Secure", "user token join-token cert"},
 	{"Measure and test", "bench trial chaos"},

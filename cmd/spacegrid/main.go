@@ -83,7 +83,7 @@ Try it:
 		transfer.ImportCommand(a.App), transfer.ExportCommand(a.App), a.storeCommand(), a.pumpCommand(), a.sinkCommand(), a.readerCommand(), a.writerCommand(), isolated(bench.Command(a.App)), isolated(chaos.Command(a.App)), a.upgradeCommand(), a.versionCommand(),
 		a.userCommand(), a.tokenCommand(), a.joinTokenCommand(), a.certCommand(),
 	)
-	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.topCommand())
+	root.AddCommand(a.memberCommand(), a.scaleCommand(), a.unitCommand(), a.jobsCommand(), a.historyCommand(), a.topCommand())
 	root.AddCommand(a.lockCommand(), a.leaderCommand(), a.allowCommand(), a.roomCommand())
 	root.AddCommand(a.publishCommand(), a.subscribeCommand())
 	root.AddCommand(a.configCommand(), a.applyCommand(), a.backupCommand(), a.siteCommand(), a.recoverCommand())

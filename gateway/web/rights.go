@@ -26,6 +26,7 @@ var routeRights = map[string]access.Right{
 	"POST /v1/members/{member}/leave": access.Operate, "POST /v1/members/{member}/lost": access.Operate,
 	"POST /v1/partitions/{partition}/move": access.Operate, "DELETE /v1/partitions/{partition}/move": access.Operate,
 
+	"GET /v1/story":                                 access.Operate,
 	"GET /v1/events":                                access.Operate,
 	"GET /v1/profiles/{kind}":                       access.Operate,
 	"POST /v1/sinks":                                access.Operate,

@@ -51,6 +51,7 @@ func routes() []route {
 		{"GET", "/v1/overview", "inspect", (*Server).overview, false},
 		{"GET", "/v1/history", "inspect", since("history", "points"), false},
 		{"GET", "/v1/events", "inspect", since("events", "events"), false},
+		{"GET", "/v1/story", "inspect", (*Server).tellStory, false},
 		{"GET", "/v1/profiles/{kind}", "profile", (*Server).takeProfile, true},
 
 		{"POST", "/v1/sinks", "sink", requireSecuredGrid((*Server).addSink), false},

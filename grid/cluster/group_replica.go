@@ -292,6 +292,16 @@ func (s *storeSource) Read(dst []space.Change, after space.Seq, maxBytes int) ([
 	return p.ReadLogged(dst, after, maxBytes)
 }
 
+// TimeOf returns the time of day at which a change was made, or zero if that is not known.
+func (s *storeSource) TimeOf(c *space.Change) (at time.Time) {
+	if p := s.h.FSM.PartitionOrFrozen(s.id); p != nil {
+		if zero := p.EpochInfo().ZeroAt(c.Seq); zero != 0 {
+			at = time.Unix(0, zero+int64(c.At))
+		}
+	}
+	return at
+}
+
 // Cut implements StoreSource.
 func (s *storeSource) Cut(ctx context.Context) (img *space.Image, clock space.Time, err error) {
 	err = s.h.Cut(ctx, func() {

@@ -1,10 +1,8 @@
 package postgres
 
 import (
-	"encoding/hex"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 	"github.com/spacegrid/spacegrid/internal/entry/rejected"
@@ -40,20 +38,12 @@ func (t *rejectionTrace) add(id string, job *rejected.Job, fit func(string) stri
 	if method != "" {
 		method = job.Origin.Unit + "." + method
 	}
-	text := func(s string) string { return fit(traceText(s)) }
+	text := func(s string) string { return fit(rejected.TraceText(s)) }
 	method, request, reason := text(method), text(job.Origin.RequestID), fit(strings.ToValidUTF8(job.Reason[:min(len(job.Reason), maxTraceText)], ""))
 	for _, w := range job.Writes {
 		t.ids, t.spaces, t.keys = append(t.ids, id), append(t.spaces, text(w.Space)), append(t.keys, text(string(w.Key)))
 		t.methods, t.requests, t.reasons = append(t.methods, method), append(t.requests, request), append(t.reasons, reason)
 	}
-}
-
-// traceText returns a text as it is, and other bytes as PostgreSQL prints a bytea.
-func traceText(s string) string {
-	if utf8.ValidString(s) && !strings.ContainsRune(s, 0) {
-		return s
-	}
-	return `\x` + hex.EncodeToString([]byte(s))
 }
 
 func (o *orderedSession) putTrace(t *rejectionTrace) error {

@@ -17,9 +17,9 @@ const ICONS = {
 export const Icon = ({ name }) => html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${ICONS[name]} /></svg>`;
 
 const TONES = {
-  good: ['ready', 'ok', 'written', 'live', 'following', 'loaded', 'open'],
-  bad: ['no answer', 'no leader', 'differs', 'away', 'held back', 'taken out', 'error', 'removed', 'dropped'],
-  plain: ['info', 'updated', 'parked', 'connecting', 'waiting', 'running', 'before-start'],
+  good: ['ready', 'ok', 'written', 'live', 'following', 'loaded', 'open', 'stored'],
+  bad: ['no answer', 'no leader', 'differs', 'away', 'held back', 'taken out', 'error', 'removed', 'dropped', 'rejected', 'dead-letter'],
+  plain: ['info', 'updated', 'parked', 'connecting', 'waiting', 'running', 'before-start', 'absent', 'in-grid'],
 };
 
 /** A state in a word. Its colour only repeats what the word says. */

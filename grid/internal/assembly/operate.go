@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/service/changescan"
 )
 
 // What one may ask of the sinks of a member.
@@ -71,8 +72,10 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
 	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, readers.DoWatermarks,
-		source.DoResume, source.DoReload, source.DoPrune:
+		source.DoResume, source.DoReload, source.DoPrune, source.DoTrace:
 		return s.operateReaders(ctx, request)
+	case changescan.Do:
+		return s.searchChanges(ctx, request)
 	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending,
 		schedule.DoSwitch, schedule.DoUnseal, schedule.DoRejoin, schedule.DoMember:
 		return s.operateBackups(ctx, request)

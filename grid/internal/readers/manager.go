@@ -333,6 +333,8 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return marshal(struct{}{}, m.awaitPartitions(access.With(ctx, nil), q.Reader))
 	case DoWatermarks:
 		return marshal(m.watermarks(ctx, &q))
+	case source.DoTrace:
+		return marshal(m.trace(ctx, request))
 	case DoCheck:
 		return marshal(m.check(ctx, &q))
 	case DoVerify:

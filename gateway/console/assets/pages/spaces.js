@@ -8,6 +8,7 @@ import { Bar, Command, Empty, Failure, Heading, Same, Table, Tabs } from '../par
 import { Entries } from './entries.js';
 import { HotKeys } from './hotkeys.js';
 import { Live } from './live.js';
+import { Story } from './story.js';
 import { Views } from './views.js';
 
 export const Spaces = (props) => (props.query.space ? html`<${Space} key=${props.query.space} ...${props} />` : html`<${List} ...${props} />`);
@@ -56,7 +57,7 @@ function Definition({ view, space }) {
     <${Same} view=${view} args="space describe ${word(name)}" route="GET /v1/spaces/${name}" />`;
 }
 
-const TABS = [['Entries', undefined, Entries], ['Live', 'live', Live], ['Hot keys', 'hot', HotKeys], ['Definition', 'definition', Definition]];
+const TABS = [['Entries', undefined, Entries], ['Live', 'live', Live], ['Hot keys', 'hot', HotKeys], ['History', 'history', Story], ['Definition', 'definition', Definition]];
 
 function Space({ view, query }) {
   const name = query.space;

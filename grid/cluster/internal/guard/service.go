@@ -236,6 +236,8 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
 	case "reader-status", "backup-status", "backup-pending", "reader-ids", "reader-watermarks": // too frequent for the audit log
 		return s.inner.Operate(ctx, request)
+	case "history-changes", "history-table":
+		return s.inner.Operate(access.With(ctx, s.Who), request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))
 	}

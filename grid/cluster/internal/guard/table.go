@@ -31,6 +31,8 @@ var operateRights = map[string]access.Right{
 	"site-switch": access.Grant, "site-resume": access.Grant, "site-rejoin": access.Grant, "site-member": membersOnly,
 	"reader-watermarks": access.Monitor,
 
+	"history-changes": access.Operate, "history-table": access.Operate, // they leave out the spaces that the user may not read
+
 	"reader-ids": access.Write, // on the whole space that it names
 	"durable":    access.LoggedIn,
 	access.Do:    access.LoggedIn, // and what access.VerbRights says

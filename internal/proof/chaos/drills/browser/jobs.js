@@ -24,6 +24,12 @@ await drive(CONSOLE, async ({ page, open, audit, shoot }) => {
   await page.waitForSelector('[aria-label=Jobs] button:text-is("Run now")');
   await shoot('schedules');
 
+  await open('spaces?space=payments&tab=history', 'input[name=key]');
+  await page.fill('input[name=id]', 'no such request');
+  await page.press('input[name=id]', 'Enter');
+  await page.waitForSelector('.state:text-is("unknown")');
+  await audit();
+
   await open('spaces?space=seats&tab=hot', '[aria-label="Hot keys"] td');
   await shoot('hot-keys');
   await audit();
