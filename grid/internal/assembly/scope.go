@@ -38,7 +38,7 @@ type noteFilter struct {
 func (f noteFilter) Read(dst []space.Change, after space.Seq, maxBytes int) ([]space.Change, error) {
 	all, err := f.pumpSource.Read(dst, after, maxBytes)
 	for i := len(dst); i < len(all); i++ {
-		if c := &all[i]; order.NoteOf(c.Extra) != "" && !f.addressed(c.Space) {
+		if c := &all[i]; len(c.Extra) > 0 && !f.addressed(c.Space) {
 			c.Extra = order.WithoutNote(c.Extra)
 		}
 	}

@@ -70,7 +70,7 @@ func (f *facts) events() []Event {
 		space space.ID
 		key   string
 	}
-	jobs := map[entry]changescan.Job{} // as the changes so far have left them
+	jobs := map[entry]jobState{} // as the changes so far have left them
 	for i := range f.changes {
 		c := &f.changes[i]
 		if i == 0 || c.Transaction == "" || c.Transaction != f.changes[i-1].Transaction {
@@ -78,9 +78,7 @@ func (f *facts) events() []Event {
 		}
 		def, id := f.definition(c.Space), entry{c.Space, string(c.Key.Key)}
 		what, detail := describe(c, def, jobs[id])
-		if c.Op != space.Claimed || !c.Job.FailedAt.IsZero() { // a plain claim has no value
-			jobs[id] = c.Job
-		}
+		jobs[id] = jobs[id].after(c)
 		if what != "" && !c.Withheld() {
 			events = append(events, Event{At: c.At, What: what, Space: def.Name, Key: keyText(c.Key.Key), Detail: detail})
 		}
@@ -123,8 +121,21 @@ func callText(method, requestID string) string {
 	return fmt.Sprintf("%s, request %q", method, requestID)
 }
 
+// jobState is what the changes of a job have said so far.
+type jobState struct {
+	changescan.Job
+	hidden bool
+}
+
+func (j jobState) after(c *changescan.Change) jobState {
+	if j.hidden = c.Op == space.Claimed; !j.hidden || !c.Job.FailedAt.IsZero() { // a plain claim has no value
+		j.Job = c.Job
+	}
+	return j
+}
+
 // describe returns the words for a change, which are empty if it says nothing new. before is the job that it has found.
-func describe(c *changescan.Change, def *space.Definition, before changescan.Job) (what, detail string) {
+func describe(c *changescan.Change, def *space.Definition, before jobState) (what, detail string) {
 	switch {
 	case jobstate.HasTimers(def):
 		return describeTimer(c, before)
@@ -140,7 +151,7 @@ func describe(c *changescan.Change, def *space.Definition, before changescan.Job
 	return c.Op.String(), c.Fields
 }
 
-func describeTimer(c *changescan.Change, before changescan.Job) (what, detail string) {
+func describeTimer(c *changescan.Change, before jobState) (what, detail string) {
 	switch {
 	case c.Op == space.Removed:
 		return "timer ended", "it has fired, was cancelled, or is out of attempts"
@@ -150,7 +161,7 @@ func describeTimer(c *changescan.Change, before changescan.Job) (what, detail st
 	return "timer set", sentence(dueText(c.Job.Due), c.Fields)
 }
 
-func describeJob(c *changescan.Change, before changescan.Job) (what, detail string) {
+func describeJob(c *changescan.Change, before jobState) (what, detail string) {
 	switch {
 	case c.Op == space.Removed && before.Awaits:
 		return "job removed", "it has not run: its transaction was refused, or it was cancelled"
@@ -164,10 +175,12 @@ func describeJob(c *changescan.Change, before changescan.Job) (what, detail stri
 		return "job added", sentence("it waits for the tables", c.Fields)
 	case c.Op == space.Written:
 		return "job added", sentence(dueText(c.Job.Due), c.Fields)
-	case c.Job.Awaits, before.Awaits && c.Op == space.Claimed: // a worker renews its delay every hour
+	case c.Job.Awaits, c.Op == space.Claimed && (before.Awaits || before.Due.After(c.At)): // its delay begins, or is renewed
 		return "", ""
 	case before.Awaits:
 		return "job released", sentence("it no longer waits for the tables", dueText(c.Job.Due))
+	case c.Op == space.Claimed && before.hidden:
+		return "job held", "its claim was extended, or has become a delay"
 	case c.Op == space.Claimed:
 		return "job claimed", ""
 	case c.Op == space.Released:

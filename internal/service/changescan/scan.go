@@ -76,9 +76,10 @@ func (l *Log) Search(ctx context.Context, q *Query) (Found, error) {
 		after = page[len(page)-1].Seq
 	}
 	found.Whole = found.Whole || last == 0
+	var told *space.Change
 	for i := range selected {
-		if i == 0 || !delaysWrite(&selected[i-1], &selected[i]) {
-			found.Changes = append(found.Changes, l.summarize(&selected[i]))
+		if c := &selected[i]; told == nil || !hides(told, c) {
+			found.Changes, told = append(found.Changes, l.summarize(c)), c
 		}
 	}
 	return found, ctx.Err()
@@ -154,9 +155,9 @@ func parseTransaction(text string) (id transactionID) {
 	return id
 }
 
-// delaysWrite reports whether a change only hides what the same command has just written, which that write's fields say too.
-func delaysWrite(write, c *space.Change) bool {
-	return c.Op == space.Claimed && write.More > 0 && c.Seq == write.Seq+1 && c.Space == write.Space && bytes.Equal(c.Key, write.Key)
+// hides reports whether c only hides the entry that the same command has just written. That is a delay, which the write's fields tell.
+func hides(write, c *space.Change) bool {
+	return c.Op == space.Claimed && write.Op != space.Claimed && c.Seq <= write.Seq+space.Seq(write.More) && c.Space == write.Space && bytes.Equal(c.Key, write.Key)
 }
 
 func (l *Log) summarize(c *space.Change) Change {
