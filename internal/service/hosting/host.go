@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
@@ -35,6 +36,7 @@ type Host struct {
 	Deployments Deployments
 	// Database is set before any unit is deployed.
 	Database Database
+	standIns atomic.Pointer[StandIns]
 
 	mu       sync.Mutex
 	log      *slog.Logger
