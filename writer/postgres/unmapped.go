@@ -34,8 +34,10 @@ func (o *orderedSession) noteUnmapped(s *step) {
 			continue
 		}
 		if before, _ := msgp.Field(s.before, string(name)); !bytes.Equal(before, value) {
-			o.w.unmapped.add(unmappedField{x.mapping.Space, string(name)}, s.change.Key)
-			s.unmapped = true
+			// An optional field of a struct is written as zero until its column exists.
+			if s.unmapped = true; !x.ofReader || !msgp.IsZero(value) {
+				o.w.unmapped.add(unmappedField{x.mapping.Space, string(name)}, s.change.Key)
+			}
 		}
 	}
 }

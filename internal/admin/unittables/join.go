@@ -2,7 +2,6 @@ package unittables
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -21,6 +20,8 @@ const (
 	// answerPoll is the pause of a process that waits for its answer, and retryPause that of one whose database is away.
 	answerPoll = 200 * time.Millisecond
 	retryPause = time.Second
+	// misfitPause is the pause of a member whose structs do not fit their tables, before it asks again.
+	misfitPause = 2 * time.Second
 	// keeperPatience is how long a worker waits for any member to have a database.
 	keeperPatience = 30 * time.Second
 	leaveTimeout   = time.Second
@@ -38,14 +39,14 @@ type Presence struct {
 
 // Join blocks until a reader has all tables of a unit, although it may still be loading them. It calls waiting with the reason for
 // each delay. If a struct does not fit its table, or the reader cannot have it, the error is ErrInvalid and lists all problems.
+// But a member waits for them to be solved if the grid has tables of the unit already: a migration must not cost the grid a
+// replica and a vote.
 //
 // The result is nil if the grid has no database on purpose, so that the tables are to be ordinary spaces. Otherwise the tables
 // stay with the reader at least until Leave is called, or the grid is closed.
 func Join(ctx context.Context, g *grid.Grid, u Unit, worker bool, waiting func(why string)) (*Presence, error) {
-	p := &Presence{g: g, self: instance{Unit: u, worker: worker, key: u.Name + memberInfix + rand.Text()}}
-	if worker {
-		p.self.key = u.Name + workerInfix + rand.Text()
-	}
+	p := &Presence{g: g, self: instance{Unit: u, worker: worker}}
+	p.self.drawKey()
 	ordinary, err := p.findDatabase(ctx, waiting)
 	if ordinary || err != nil {
 		return nil, err
@@ -138,8 +139,13 @@ func (p *Presence) awaitAnswer(ctx context.Context, waiting func(string)) error 
 		switch problems, answered := s.Answers[p.self.key]; {
 		case err != nil:
 			return err
-		case len(problems) > 0:
+		case len(problems) > 0 && (p.self.worker || len(s.Tables) == 0):
 			return invalid("its tables cannot be used:\n  " + strings.Join(problems, "\n  "))
+		case len(problems) > 0:
+			// A refusal is final for its key, so the member asks again under another.
+			p.withdraw(ctx)
+			p.self.drawKey()
+			published, why, pause = time.Time{}, "its tables cannot be used: "+strings.Join(problems, "; "), misfitPause
 		case answered, p.self.worker && (s.NoDatabase || p.fits(&s)):
 			return nil
 		}

@@ -2,6 +2,7 @@ package unittables
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -85,6 +86,14 @@ type instance struct {
 
 	key    string
 	worker bool
+}
+
+// drawKey gives the instance a new key.
+func (x *instance) drawKey() {
+	x.key = x.Name + memberInfix + rand.Text()
+	if x.worker {
+		x.key = x.Name + workerInfix + rand.Text()
+	}
 }
 
 // state is the entry of a unit.
