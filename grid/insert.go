@@ -8,6 +8,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Insert stores a new entry, or fails with ErrExists. If the key field is zero and has the tag option auto, or a
@@ -36,10 +37,18 @@ func (s *spaceCore) writeDrawn(ctx context.Context, v any, options []WriteOption
 		if drawn {
 			options = append(slices.Clip(options), IfAbsent())
 		}
+		if drawn && skipsLookup(s.current(), s.g.router.State().Level) {
+			options = append(options, private.Space.MarkDrawn)
+		}
 		version, err = s.writeEntry(ctx, e, options)
 		return err
 	})
 	return version, err
+}
+
+// skipsLookup reports whether a drawn key is taken as new although the space is loaded on a miss. def may be nil.
+func skipsLookup(def *space.Definition, level space.Level) bool {
+	return def != nil && def.Source.OnMiss && level >= private.Space.LevelNewRows()
 }
 
 // Insert is [Space.Insert] in a transaction or a handler. It reads the key, and the transaction may continue after
@@ -65,6 +74,11 @@ func (v txSpaceCore) writeDrawn(value any, options []WriteOption, insert bool) e
 		if err != nil {
 			return err
 		}
+		if drawn && skipsLookup(v.s.current(), v.tx.source.level()) {
+			if err := v.tx.assumeNew(v.s.def.Name, k); err != nil {
+				return err
+			}
+		}
 		switch _, err := v.tx.read(v.s.def.Name, k, false); {
 		case err == nil:
 			return v.tx.failedAt(v.s.def.Name, k, space.ErrExists)
@@ -73,6 +87,16 @@ func (v txSpaceCore) writeDrawn(value any, options []WriteOption, insert bool) e
 		}
 		return v.writeKeyed(value, options)
 	})
+}
+
+// assumeNew records that a drawn key has no entry, without reading it. The commit checks that against the entries in memory.
+func (tx *Tx) assumeNew(spaceName string, key []byte) error {
+	x, err := tx.touch(spaceName, key)
+	if err == nil && !x.looked && !x.written {
+		x.found(&space.Entry{}, false)
+		x.drawn = true
+	}
+	return err
 }
 
 // draws reports whether a write has to draw its key. One of an entry with the key zero that the transaction has read does not.

@@ -95,6 +95,7 @@ type txEntry struct {
 	place     order.Place   // of the write among those of the transaction
 
 	readAbsent   bool   // it was read before its first write, and did not exist
+	drawn        bool   // it is taken as absent without a read: see Tx.assumeNew
 	replaces     bool   // a delete has found no entry, so a later write is meant to replace any row
 	lastNumber   uint32 // of its last write or removal
 	storedFields []byte // the value that was read, once the entry is written

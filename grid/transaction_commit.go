@@ -126,6 +126,9 @@ func (x *txEntry) appendCheck(ops []space.Op, writes bool) []space.Op {
 		ops = append(ops, space.Op{Code: space.OpCheckValue, Space: x.key.space, Key: x.entry.Key, Kind: x.kind, Value: x.content})
 	case x.looked && !x.acks():
 		ops = append(ops, space.Op{Code: space.OpCheck, Space: x.key.space, Key: x.entry.Key, Match: x.version})
+		if x.drawn {
+			private.Space.MarkDrawn(&ops[len(ops)-1])
+		}
 		if x.torn { // the entry and its elements were two reads, and a refusal after only one is valid at any version
 			ops = append(ops, ops[len(ops)-1])
 		}

@@ -22,7 +22,7 @@ func (q queuedTx) Use(i int) txqueue.Use {
 	x := q.tx.order[i]
 	return txqueue.Use{
 		Key: x.key.inQueue(), Version: x.version, Entry: x.entry, Lease: x.lease,
-		Looked: x.looked, Speculative: x.speculative, Acks: x.acks(),
+		Looked: x.looked && !x.drawn, Speculative: x.speculative, Acks: x.acks(),
 		Written: x.written, Dropped: x.dropped, Present: x.present, KeepsLease: x.keepsLease,
 	}
 }

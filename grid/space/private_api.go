@@ -125,6 +125,11 @@ func (privateAPI) EncodeSnapshotClaims(s *Snapshot, id ID, after Seq, size int) 
 	return s.encodeClaims(id, after, size)
 }
 
+// Tables of which only a part is in memory.
+
+func (privateAPI) LevelNewRows() Level { return levelNewRows }
+func (privateAPI) MarkDrawn(o *Op)     { o.Limit = drawnKey }
+
 // Transactions.
 
 func (privateAPI) UseScratch(p *Participant, s *Scratch)           { p.scratch = s }

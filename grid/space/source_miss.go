@@ -26,6 +26,18 @@ const (
 // markerLease is how long "no such row" and a failed look-up are remembered.
 const markerLease = time.Second
 
+// levelNewRows lets a drawn key do without a look-up, and a reader load only a part of its table in other ways than on a miss.
+const levelNewRows = LevelIndexChecks
+
+// drawnKey is the Limit of an OpCheck or an OpWrite whose key has just been drawn, from levelNewRows on. Such a key needs no
+// look-up. Its write is an insert-if-absent for the sink, in case a sequence repeats an id.
+const drawnKey = 1
+
+// skipsLookup reports whether an operation takes a key that is not in memory as one without a row.
+func (p *Partition) skipsLookup(o *Op) bool {
+	return o.plain() || o.Limit == drawnKey && (o.Code == OpCheck || o.Code == OpWrite && o.Mode == ModeInsert) && p.Level() >= levelNewRows
+}
+
 // LoadsOnMiss reports whether any space of the partition has Source.OnMiss. Any goroutine may call it.
 func (p *Partition) LoadsOnMiss() bool { return p.spaces.Load().onMiss > 0 }
 
@@ -54,7 +66,7 @@ func (p *Partition) missesRows(c *Command) bool {
 // write replaces the row whatever it is, and needs no look-up. Any goroutine may call it.
 func (p *Partition) NeedsRow(o *Op) bool {
 	source := p.Source(o.Space)
-	if !source.OnMiss || o.Code >= OpPutRow || !o.addressesKey() || o.plain() || source.ReadOnly && !o.readOnly() {
+	if !source.OnMiss || o.Code >= OpPutRow || !o.addressesKey() || p.skipsLookup(o) || source.ReadOnly && !o.readOnly() {
 		return false
 	}
 	_, code := p.Get(o.Space, o.Key)
@@ -67,7 +79,7 @@ func (p *Partition) prepareMiss(sp *entries, o *Op) Code {
 		return OK
 	}
 	switch code := p.absence(sp, o.Key); {
-	case code == CodeNotFound, o.plain():
+	case code == CodeNotFound, p.skipsLookup(o):
 	case code == CodeArchived:
 		return CodeLocked // missesRows lets only a locked key pass
 	default:

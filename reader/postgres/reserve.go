@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -21,7 +23,15 @@ SELECT EXISTS (SELECT FROM %[1]s t WHERE t.%[2]s = $1::bigint),
 	EXISTS (SELECT FROM unnest($2::bigint[], $3::bigint[]) r(low, high),
 		LATERAL (SELECT FROM %[1]s t WHERE t.%[2]s BETWEEN r.low AND r.high ORDER BY t.%[2]s LIMIT 1) found)`
 
-var _ source.Reserver = (*database)(nil)
+// lastValuesQuery returns the last value of each sequence named in $1: $2 if it has none, and $3 if it cannot be read.
+const lastValuesQuery = `
+SELECT CASE WHEN has_sequence_privilege(to_regclass(name), 'USAGE, SELECT') THEN coalesce(pg_sequence_last_value(to_regclass(name)), $2) ELSE $3 END
+FROM unnest($1::text[]) WITH ORDINALITY AS sequences(name, at) ORDER BY at`
+
+var (
+	_ source.Reserver       = (*database)(nil)
+	_ source.SequencePoller = (*database)(nil)
+)
 
 // IDReserve implements source.Reserver.
 func (db *database) IDReserve(table int) (size int, set bool) {
@@ -66,4 +76,9 @@ func (db *database) Sequence(ctx context.Context, table int, reserved []source.I
 		return state, fmt.Errorf("compare %s with its sequence: %w", c.Table, err)
 	}
 	return state, nil
+}
+
+// LastValues implements source.SequencePoller.
+func (db *database) LastValues(ctx context.Context, names []string) ([]int64, error) {
+	return queryAll(ctx, db, pgx.RowTo[int64], lastValuesQuery, names, int64(math.MinInt64), int64(math.MaxInt64))
 }

@@ -70,7 +70,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
-	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, source.DoResume, source.DoReload, source.DoPrune:
+	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, readers.DoDiscardIDs,
+		source.DoResume, source.DoReload, source.DoPrune:
 		return s.operateReaders(ctx, request)
 	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending,
 		schedule.DoSwitch, schedule.DoUnseal, schedule.DoRejoin, schedule.DoMember:

@@ -3,6 +3,7 @@ package readers
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -184,6 +185,13 @@ func (b *idBlocks) startDraw(ctx context.Context, block *idBlock, n int, draw dr
 		delete(b.draws, d)
 		close(d.done)
 	})
+}
+
+// discard forgets the blocks of a space, with the ids that their draws in flight bring.
+func (b *idBlocks) discard(id space.ID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.blocks, func(key idBlockKey, _ *idBlock) bool { return key.space == id })
 }
 
 // close ends the draws in flight, and waits for them.

@@ -20,6 +20,8 @@ const (
 	sequenceEvery = 30 * time.Second
 	// refillTimeout limits the work for one table in one round.
 	refillTimeout = 10 * time.Second
+	// maxDiscards limits the rounds in which members are told of a setval while one does not answer. The others waste a block each time.
+	maxDiscards = 30
 )
 
 // errSequenceBehind keeps a reserve from being filled. A large draw would move the sequence of a table whose keys may
@@ -35,6 +37,12 @@ type idRefill struct {
 	checked time.Time // when the sequence was last read
 	seen    lastStamp // of the database's rows before that; an idle database is not asked again
 	absent  bool      // the table had no usable sequence then
+
+	// sequence is the name of the reserve's sequence, and highest the last id that the reserve has from it.
+	sequence string
+	highest  int64
+	// discards counts the rounds in which members are still to be told to discard their blocks.
+	discards int
 }
 
 // refillIDs fills the reserves of the reader's tables once a second, until ctx ends. It closes r.refilled after the first round.
@@ -47,7 +55,9 @@ func (r *run) refillIDs(ctx context.Context) {
 	refills := r.newRefills(r.db.Load())
 	r.refillAll(ctx, refills)
 	close(r.refilled)
-	for backoff.Pause(ctx, probeEvery) {
+	var polled lastStamp
+	for len(refills) > 0 && backoff.Pause(ctx, probeEvery) {
+		findSetBack(ctx, refills, r.db.Load().stamps(ctx).Rows, &polled)
 		r.refillAll(ctx, refills)
 	}
 }
@@ -79,9 +89,17 @@ func (r *run) refillAll(ctx context.Context, refills []*idRefill) {
 		if errors.Is(err, context.DeadlineExceeded) {
 			away = err
 		}
+		if x.discards > 0 {
+			if x.discards--; r.discardBlocks(ctx, x.store.def) == nil {
+				x.discards = 0
+			} else if x.discards == 0 {
+				r.log.Warn("a sequence was set back, and a member that does not answer may still give out ids from before; restart it", "space", x.store.def.Name)
+			}
+		}
 		if reserve == nil {
 			continue
 		}
+		x.sequence, x.highest = reserve.Sequence, reserve.highest()
 		count := reserve.count()
 		r.progress.update(func(s *overview.Reader) {
 			if s.Tables[x.table].ReservedIDs = count; err != nil && count < reserve.Target/2 && trouble == "" {
@@ -128,6 +146,9 @@ func (x *idRefill) draw(ctx context.Context, last **idReserve) (more bool, err e
 			return false
 		}
 		before := *r
+		if sequence.Name == r.Sequence && sequence.Left > 0 && sequence.Last < r.Given {
+			x.discards = maxDiscards
+		}
 		discarded := r.follow(&sequence)
 		r.aim(size, &sequence)
 		return discarded || before.Sequence != "" && (r.Target != before.Target || r.Given != before.Given)

@@ -322,6 +322,11 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	switch q.Do {
 	case DoIDs:
 		return marshal(m.nextIDs(ctx, request))
+	case DoDiscardIDs:
+		if def, ok := m.router.State().Space(q.Table); ok {
+			m.ids.discard(def.ID)
+		}
+		return nil, nil
 	case DoStatus:
 		return json.Marshal(overview.ReaderReports(m.freshStatuses(ctx, q.Reader)))
 	case DoAwait:

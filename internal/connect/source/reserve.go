@@ -30,3 +30,10 @@ type Reserver interface {
 	// Sequence reads the sequence of a table's key without advancing it. It fails as NextIDs does.
 	Sequence(ctx context.Context, table int, reserved []IDRange) (Sequence, error)
 }
+
+// SequencePoller is a Reserver that can tell cheaply whether sequences have been set back.
+type SequencePoller interface {
+	// LastValues returns Sequence.Last for each Sequence.Name, by one query. It is the least integer for one that has not
+	// started, and the greatest for one that cannot be read.
+	LastValues(ctx context.Context, names []string) ([]int64, error)
+}
