@@ -46,6 +46,9 @@ type TableOptions struct {
 	Table string
 	// Where is an SQL condition that selects the rows to load.
 	Where string
+	// Omit names columns that are neither loaded nor written, such as a password's hash. Entries lose those fields once no
+	// running version has them in its struct. A new row gets the column's default.
+	Omit []string
 	// OnMiss loads a row when its key is first used, and keeps it for Lease; default forever. Queries then see only
 	// the rows in memory.
 	OnMiss bool
@@ -92,6 +95,8 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 		u.tables.declared = append(u.tables.declared, unittables.Table{
 			Struct: tablefit.Describe(row),
 			Settings: unittables.Settings{
+				Part: unittables.Part{Omit: slices.Clone(o.Omit)},
+
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
 			},

@@ -84,6 +84,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		}
 		d.Limits, err = c.limitsOf(t.codec.Table)
 		p.add(err)
+		p.add(t.checkOmitted(db.previous))
 		p.add(t.checkIndexes())
 		p.add(t.checkSQLColumns())
 		d.Notes, err = surveys[i].notes, surveys[i].notesErr

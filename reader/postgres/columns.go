@@ -155,6 +155,7 @@ func (t *tableConfig) withUsableColumns(described *pgtable.Table) (_ *tableConfi
 	readable := slices.ContainsFunc(described.Columns, func(c pgtable.Column) bool { return c.CanSelect })
 	for _, c := range described.Columns {
 		switch {
+		case t.omits(c.Name):
 		case !c.Type.Supported():
 			warnings = append(warnings, fmt.Sprintf("column %s of %s is left out: the type %s has no mapping", c.Name, described, c.Type.Name))
 		case readable && !c.CanSelect && !slices.Contains(t.Key, c.Name):

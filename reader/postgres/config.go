@@ -52,6 +52,8 @@ type tableConfig struct {
 	// SQLColumns names the columns of a shared table that only SQL updates.
 	SQLColumns []string      `yaml:"sql_columns,flow,omitempty"`
 	Indexes    []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
+	// Omit names columns that are neither read nor written.
+	Omit []string `yaml:"omit,flow,omitempty"`
 	// IDReserve is nil for defaultIDReserve.
 	IDReserve *int `yaml:"id_reserve,omitempty"`
 

@@ -69,7 +69,7 @@ func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
 	for i := range described.Columns {
 		column := &described.Columns[i]
 		listed := slices.ContainsFunc(t.Columns, func(c columnConfig) bool { return c.Name == column.Name })
-		if listed || len(t.Columns) == 0 && column.Type.Supported() {
+		if (listed || len(t.Columns) == 0 && column.Type.Supported()) && !t.omits(column.Name) {
 			limit := column.Limit(slices.Contains(t.Key, column.Name))
 			if t.Constraints && limit.Rules != 0 {
 				limit.Rules |= private.Space.LimitNamed()

@@ -84,6 +84,7 @@ func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, 
 		}
 		options.Columns = append(options.Columns, want.Name)
 	}
+	options.Columns = c.withoutOmitted(described, options.Columns)
 	codec, err := pgtable.NewCodec(described, options)
 	if p.add(err); err != nil {
 		return nil, p.err()

@@ -17,6 +17,7 @@ type sinkMapping struct {
 	Existing bool         `yaml:"existing"`
 	Key      []string     `yaml:"key,flow,omitempty"`
 	Columns  []sinkColumn `yaml:"columns,flow,omitempty"`
+	Omit     []string     `yaml:"omit,flow,omitempty"`
 
 	Follow     bool     `yaml:"follow,omitempty"`
 	Shared     bool     `yaml:"shared,omitempty"`
@@ -42,6 +43,7 @@ func writeBack(text string) (kind, settings string, err error) {
 		for _, column := range t.Columns {
 			m.Columns = append(m.Columns, sinkColumn{column.Name})
 		}
+		m.Omit = t.Omit
 		sink.Mappings = append(sink.Mappings, m)
 	}
 	out, err := yaml.Marshal(sink)

@@ -159,6 +159,8 @@ func (l *layout) bindColumns(t *pgtable.Table, identifying []string, wrong *prob
 			c.source = fromKey
 		}
 		switch {
+		case c.source != fromKey && slices.Contains(l.existing.mapping.omit, c.name):
+			continue
 		case l.existing.ofReader && c.source != fromKey && (c.catalog == nil || !c.catalog.Type.Supported()):
 			continue // the table has been altered, and writes of that field give a warning
 		case c.catalog == nil:

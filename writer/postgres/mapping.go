@@ -48,6 +48,8 @@ type Mapping struct {
 	Key []string `json:"key,omitempty" yaml:"key,omitempty"`
 	// Routing names the column of an existing table whose value is the {tag} that keys begin with.
 	Routing string `json:"routing,omitempty" yaml:"routing,omitempty"`
+	// omit names the columns of an existing table that its reader does not load, so that entries lack them.
+	omit []string
 
 	// DeleteOn lists the removals of an entry that delete its row: "delete", "take", "expire", "clear",
 	// "exhaust" (moved to a dead-letter space) and "filter" (no longer passes the sink's filter). It

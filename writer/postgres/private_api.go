@@ -16,6 +16,12 @@ type optionalMethods struct{ w *Writer }
 // privateAPI is what the rest of this module may use of this package, and applications may not: see package friend.
 type privateAPI struct{}
 
+// OfPart returns a mapping for a table of which a reader loads only a part.
+func (privateAPI) OfPart(m Mapping, omit []string) Mapping {
+	m.omit = omit
+	return m
+}
+
 // OfReader returns a mapping with the settings that only the sink of a reader has: see the private fields of [Mapping].
 func (privateAPI) OfReader(m Mapping, follow, shared bool, sqlColumns []string) Mapping {
 	m.follow, m.shared, m.sqlColumns = follow, shared, sqlColumns

@@ -48,6 +48,9 @@ func Join(ctx context.Context, g *grid.Grid, u Unit, worker bool, waiting func(w
 	p := &Presence{g: g, self: instance{Unit: u, worker: worker}}
 	p.self.drawKey()
 	ordinary, err := p.findDatabase(ctx, waiting)
+	if err == nil && !ordinary {
+		err = u.checkPartLevel(engine.Router(g).State().Level)
+	}
 	if ordinary || err != nil {
 		return nil, err
 	}

@@ -16,6 +16,8 @@ type readerSettings struct {
 }
 
 type readerTable struct {
+	Omit []string `json:"omit,omitempty"`
+
 	Table       string         `json:"table"`
 	Space       string         `json:"space"`
 	Owner       source.Owner   `json:"owner"`
@@ -54,6 +56,7 @@ func (b *bound) inReader() readerTable {
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
 		Where: b.Where, SQLColumns: b.SQLColumns, IDReserve: b.IDReserve,
 	}
+	t.Omit = b.Omitted
 	if b.OnMiss {
 		t.Load = "on-miss"
 	}

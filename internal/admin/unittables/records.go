@@ -29,6 +29,8 @@ const (
 
 // Settings are those of a table in its reader.
 type Settings struct {
+	Part
+
 	Table      string        `json:"table"`
 	Space      string        `json:"space"`
 	Owner      source.Owner  `json:"owner"`
@@ -43,7 +45,7 @@ type Settings struct {
 func (s *Settings) writes() bool { return s.Owner != source.OwnerDatabase }
 
 func (s *Settings) equal(o *Settings) bool {
-	return s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
+	return s.same(&o.Part) && s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
 		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow
 }
 
@@ -67,7 +69,7 @@ func (t *Table) compare(g *grid.Grid, catalog *tablefit.Table) []string {
 			}
 		}
 	}
-	return tablefit.Compare(&s, t.Table, catalog, t.writes())
+	return append(tablefit.Compare(&s, t.Table, catalog, t.writes()), t.omitProblems()...)
 }
 
 // Unit is what one version of a unit declares.
@@ -113,6 +115,8 @@ type bound struct {
 	// Follow and Columns are settings that were derived from the database.
 	Follow  bool     `json:"follow,omitempty"`
 	Columns []string `json:"columns,omitempty"`
+	// Omitted is the part of Omit that the reader has.
+	Omitted []string `json:"omitted,omitempty"`
 	// Foreign says that the reader is not the unit's own.
 	Foreign bool `json:"foreign,omitempty"`
 }

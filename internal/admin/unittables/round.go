@@ -84,6 +84,7 @@ func (r *round) run(ctx context.Context) (failed error) {
 		}
 	}
 	r.setMisfits(r.unit, misfits)
+	r.followOmitted(ctx)
 	r.release(ctx)
 	if maps.EqualFunc(r.state.Answers, r.stored.Answers, slices.Equal) && reflect.DeepEqual(r.state.Tables, r.stored.Tables) && !r.stored.NoDatabase {
 		return failed
@@ -126,7 +127,7 @@ func (r *round) judge(x *instance) (problems []string, err error) {
 		case !known:
 			err = errUnknown
 		default:
-			problems = append(problems, t.compare(r.g, &catalog)...)
+			problems = slices.Concat(problems, t.compare(r.g, &catalog), r.foreignOmitProblems(t, reader))
 		}
 	}
 	return problems, err
@@ -159,6 +160,7 @@ func (r *round) adopt(ctx context.Context, x *instance) (problems []string, _ er
 	if err := r.decideFollowing(ctx, &next, undecided); err != nil {
 		return nil, err
 	}
+	r.decideOmitted(&next)
 	if others := r.undeclared(&next); len(others) > 0 {
 		return []string{fmt.Sprintf("reader %s exists, and has spaces that the unit does not declare: %s; declare them, or take them out with spacegrid reader alter",
 			r.unit, strings.Join(others, ", "))}, nil

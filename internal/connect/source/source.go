@@ -77,6 +77,8 @@ type Table struct {
 	OnMiss bool
 	// Lease is how long a row that was loaded on a miss stays in memory. 0 is forever.
 	Lease time.Duration
+	// Omits says that the settings name columns which are left out.
+	Omits bool
 	// Follow says of a table with OwnerGrid that its entries get what other writers do to their rows.
 	Follow bool
 	// Shared says that the sink rejects the transactions that conflict with those writers.
