@@ -49,6 +49,12 @@ type TableOptions struct {
 	// Omit names columns that are neither loaded nor written, such as a password's hash. Entries lose those fields once no
 	// running version has them in its struct. A new row gets the column's default.
 	Omit []string
+	// NewRowsOnly loads no rows and looks none up, so the space has only those that the grid inserts. An older row is not
+	// found, and is never overwritten. It needs an owner that writes, and neither Where nor OnMiss.
+	NewRowsOnly bool
+	// KeepFor is how long such an entry stays in memory after its last write, and at least until the table has it; default
+	// forever. It must outlast the timers and jobs that use the entry. Without a database it has no effect.
+	KeepFor time.Duration
 	// OnMiss loads a row when its key is first used, and keeps it for Lease; default forever. Queries then see only
 	// the rows in memory.
 	OnMiss bool
@@ -95,7 +101,7 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 		u.tables.declared = append(u.tables.declared, unittables.Table{
 			Struct: tablefit.Describe(row),
 			Settings: unittables.Settings{
-				Part: unittables.Part{Omit: slices.Clone(o.Omit)},
+				Part: unittables.Part{Omit: slices.Clone(o.Omit), NewRowsOnly: o.NewRowsOnly, KeepFor: o.KeepFor},
 
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
@@ -114,6 +120,10 @@ func (o *TableOptions) problem(owner Owner) string {
 	switch {
 	case readerOwners[owner] == "":
 		return "the owner is DatabaseOwns, GridOwns or Shared"
+	case o.NewRowsOnly && (owner == DatabaseOwns || o.OnMiss || o.Where != ""):
+		return "NewRowsOnly needs a table that the grid writes, and neither Where nor OnMiss"
+	case o.KeepFor != 0 && (o.KeepFor < time.Second || !o.NewRowsOnly):
+		return "KeepFor is at least a second, and needs NewRowsOnly"
 	case o.Lease < 0, o.Lease > 0 && !o.OnMiss:
 		return "Lease is positive, and needs OnMiss"
 	case len(o.SQLColumns) > 0 && owner != Shared:

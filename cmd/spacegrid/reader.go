@@ -224,7 +224,7 @@ func (w *loadWatch) show(s *grid.ReaderStatus) {
 	}
 	w.rows, w.bar.Total = 0, 0
 	for _, t := range s.Tables {
-		if w.rows += t.Rows; t.Loaded || t.OnMiss {
+		if w.rows += t.Rows; t.Loaded || t.OnMiss || t.NewRowsOnly {
 			w.bar.Total += t.Rows
 		} else {
 			w.bar.Total += max(t.Rows, t.Estimate)

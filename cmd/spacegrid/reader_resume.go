@@ -67,7 +67,7 @@ the tail and keep the grid. It has no time limit unless --timeout is given.`,
 				a.Notef("rows without an entry that were deleted: %d", pruned.Rows)
 			}
 			if len(pruned.Skipped) > 0 {
-				a.Notef("warning: these tables are loaded on a miss, so their newer rows stay: %s", cli.Printable(strings.Join(pruned.Skipped, ", ")))
+				a.Notef("warning: these tables are not loaded whole, so their rows without an entry stay: %s", cli.Printable(strings.Join(pruned.Skipped, ", ")))
 			}
 			if shared { // a sale that the tables have refused meanwhile has no job
 				return a.waitUntilEqual(c, args[0])

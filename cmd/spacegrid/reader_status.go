@@ -111,6 +111,8 @@ func (a *app) showReaderTables(s *grid.ReaderStatus) error {
 		switch {
 		case table.Loaded && table.OnMiss:
 			load = "on-miss"
+		case table.Loaded && table.NewRowsOnly:
+			load = "new-rows"
 		case table.Loaded:
 			load = "complete"
 		}

@@ -33,7 +33,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
-	return append(b, d.Extra...)
+	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -76,6 +76,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.KeyFields = value.names()
 		case fieldAliases:
 			d.Aliases = value.aliases()
+		case fieldNewRows:
+			d.Source.newRows = value.varint() != 0
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -91,6 +93,9 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
+	if d.Source.newRows {
+		return levelNewRows
+	}
 	switch {
 	case d.hasColumns():
 		return LevelColumns

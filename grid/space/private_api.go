@@ -130,6 +130,10 @@ func (privateAPI) EncodeSnapshotClaims(s *Snapshot, id ID, after Seq, size int) 
 func (privateAPI) LevelNewRows() Level { return levelNewRows }
 func (privateAPI) MarkDrawn(o *Op)     { o.Limit = drawnKey }
 
+func (privateAPI) NewRowsOnly(s *Source) bool          { return s.newRows }
+func (privateAPI) SetNewRowsOnly(s *Source, only bool) { s.newRows = only }
+func (privateAPI) UnloadOp(d *Definition, e *Entry) Op { return d.unloadOp(e) }
+
 // Transactions.
 
 func (privateAPI) UseScratch(p *Participant, s *Scratch)           { p.scratch = s }

@@ -32,6 +32,8 @@ type Source struct {
 	// Limits refuse the writes of clients that the table's columns could not hold.
 	Limits Limits
 
+	// newRows says that the space has only the rows that the grid has inserted. It needs levelNewRows.
+	newRows bool
 	// columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
 	columns columnrule.Table
 }
@@ -229,7 +231,7 @@ func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
 		return p.setMarker(sp, o.Key, markerChanged)
 	case o.Code == OpDeleteRow:
 		e.byReader, e.cascaded = true, o.Mode == ModeUpdate && p.Level() >= LevelColumns
-		e.remove(Deleted)
+		e.remove(sp.def.Source.removalCause(o))
 		return OK
 	case e.exists && o.Match == 0 && bytes.Equal(e.entry.Value, o.Value) && !p.loading(sp):
 		// A repeated row is no change. In a load it is, because the sweep goes by versions.

@@ -95,14 +95,14 @@ func TestIDBlocksEndAfterASetval(t *testing.T) {
 	must(t, u.Deploy(ctx, g))
 	first, err := g.NextIDs(ctx, "orders", 1)
 	must(t, err)
-	s.sql("SELECT setval('orders_id_seq', 1); INSERT INTO orders (buyer) SELECT 'sql' FROM generate_series(1, 20)")
-	s.await("a new reserve", func() bool { return s.sql("SELECT last_value > 100000 FROM orders_id_seq") == "t" })
-	must(t, g.WaitReader(ctx, "shop"))
-	s.await("an id beyond the block", func() bool {
+	reserveIsFull := func() bool {
 		statuses, err := g.Readers(ctx)
 		must(t, err)
-		return statuses[0].Tables[0].ReservedIDs > 100000
-	})
+		return statuses[0].Tables[0].ReservedIDs == 120_000
+	}
+	s.await("a block has left the reserve", func() bool { return !reserveIsFull() })
+	s.sql("SELECT setval('orders_id_seq', 1); INSERT INTO orders (buyer) SELECT 'sql' FROM generate_series(1, 20)")
+	s.await("a new reserve", reserveIsFull)
 	o := order{Buyer: "bob"}
 	if _, err := orders.Insert(ctx, &o); err != nil || o.ID < first[0]+64 {
 		t.Errorf("the id is %d, and the block began at %d: %v", o.ID, first[0], err)

@@ -53,7 +53,7 @@ type line struct {
 
 var (
 	must   = accesstest.Must
-	shared = postgrestest.Shared{Settings: []string{"wal_level = logical", "fsync = off"}}
+	shared = postgrestest.Shared{Settings: []string{"wal_level = logical", "fsync = off", "max_replication_slots = 64", "max_wal_senders = 64", "max_connections = 300"}}
 )
 
 func TestMain(m *testing.M) {

@@ -54,6 +54,8 @@ type tableConfig struct {
 	Indexes    []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
 	// Omit names columns that are neither read nor written.
 	Omit []string `yaml:"omit,flow,omitempty"`
+	// KeepFor is how long a stored entry stays in memory after its last write, with load: new-rows. 0 is forever.
+	KeepFor time.Duration `yaml:"keep_for,omitempty"`
 	// IDReserve is nil for defaultIDReserve.
 	IDReserve *int `yaml:"id_reserve,omitempty"`
 
@@ -153,9 +155,10 @@ func (t *tableConfig) validate(p *problems) {
 	if t.Constraints && t.followed() {
 		p.addf("table %s: constraints needs owner: grid or shared, because other spaces take no writes", t.Table)
 	}
-	if t.Load != "" && t.Load != loadAll && t.Load != loadOnMiss {
-		p.addf("table %s: load is all or on-miss, not %q", t.Table, t.Load)
+	if t.Load != "" && t.Load != loadAll && t.Load != loadOnMiss && !t.newRowsOnly() {
+		p.addf("table %s: load is all, on-miss or new-rows, not %q", t.Table, t.Load)
 	}
+	t.validateNewRows(p)
 	if t.Lease < 0 || t.Lease > 0 && t.Load != loadOnMiss {
 		p.addf("table %s: lease is a positive duration, and needs load: on-miss", t.Table)
 	}

@@ -116,7 +116,8 @@ func (db *database) constraintNotes(ctx context.Context, tables []*table) ([]str
 	for i, list := range lists {
 		notes = append(notes, fmt.Sprintf("Who checks the constraints of %s:", tables[i]))
 		for _, c := range list {
-			notes = append(notes, fmt.Sprintf("  %-8s  %-11s  %s%s", cmp.Or(because(c.Unchecked != "", "database"), "grid"), c.Kind, c.Name, because(c.Unchecked != "", ": "+c.Unchecked)))
+			why := cmp.Or(c.Unchecked, c.Partial)
+			notes = append(notes, fmt.Sprintf("  %-8s  %-11s  %s%s", cmp.Or(because(why != "", "database"), "grid"), c.Kind, c.Name, because(why != "", ": "+why)))
 		}
 	}
 	return notes, nil

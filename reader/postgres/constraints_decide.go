@@ -38,6 +38,8 @@ type constrainedTable struct {
 	checked  bool
 	referred []uint32
 	list     []source.Constraint
+	// newParents has the columns of its checked foreign keys to other tables of new rows.
+	newParents [][]string
 }
 
 // decide returns the constraints of all tables, without their limits. With assumed, it takes the setting as made for
@@ -100,7 +102,7 @@ func (t *constrainedTable) uniques() (list []source.Constraint) {
 }
 
 func (t *constrainedTable) unique(x *indexFacts) source.Constraint {
-	c := source.Constraint{Name: x.Name, Kind: space.Unique.String(), Fields: x.Columns, Unchecked: t.whyNotWhole()}
+	c := source.Constraint{Name: x.Name, Kind: space.Unique.String(), Fields: x.Columns, Unchecked: t.whyNotWhole(), Partial: t.whyPartial(x)}
 	if x.Primary {
 		c.Kind = kindPrimaryKey
 	}
@@ -161,6 +163,9 @@ func (t *constrainedTable) addForeignKey(k *foreignKeyFacts, parent *constrained
 			c.Rule.Fields = append(c.Rule.Fields, k.Columns[slices.Index(k.ParentColumns, name)])
 		}
 		parent.referred = append(parent.referred, k.Index)
+		if parent.newRowsOnly() && parent != t && parent.isKey(x) {
+			t.newParents = append(t.newParents, k.Columns)
+		}
 	}
 	t.list = append(t.list, c)
 }

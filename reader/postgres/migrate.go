@@ -107,7 +107,7 @@ func (c *config) checkAlteration(previous *config) error {
 		}
 		fixed("owner", t.Owner != old.Owner)
 		fixed("key", !slices.Equal(t.Key, old.Key))
-		fixed("load", (t.Load == loadOnMiss) != (old.Load == loadOnMiss))
+		fixed("load", (t.Load == loadOnMiss) != (old.Load == loadOnMiss) || t.newRowsOnly() != old.newRowsOnly())
 		fixed("where", t.Where != old.Where && !t.followed() && t.Load != loadOnMiss)
 	}
 	return p.err()

@@ -43,7 +43,7 @@ func (db *database) Page(ctx context.Context, index int, after [][]byte) (rows [
 				return err
 			}
 		}
-		if t.Load == loadOnMiss {
+		if t.Load == loadOnMiss || t.newRowsOnly() {
 			return nil
 		}
 		if rows, next, err = db.readPage(ctx, t, after); err != nil {

@@ -18,6 +18,7 @@ type sinkMapping struct {
 	Key      []string     `yaml:"key,flow,omitempty"`
 	Columns  []sinkColumn `yaml:"columns,flow,omitempty"`
 	Omit     []string     `yaml:"omit,flow,omitempty"`
+	NewRows  bool         `yaml:"new_rows,omitempty"`
 
 	Follow     bool     `yaml:"follow,omitempty"`
 	Shared     bool     `yaml:"shared,omitempty"`
@@ -43,7 +44,7 @@ func writeBack(text string) (kind, settings string, err error) {
 		for _, column := range t.Columns {
 			m.Columns = append(m.Columns, sinkColumn{column.Name})
 		}
-		m.Omit = t.Omit
+		m.Omit, m.NewRows = t.Omit, t.newRowsOnly()
 		sink.Mappings = append(sink.Mappings, m)
 	}
 	out, err := yaml.Marshal(sink)

@@ -50,6 +50,8 @@ type Mapping struct {
 	Routing string `json:"routing,omitempty" yaml:"routing,omitempty"`
 	// omit names the columns of an existing table that its reader does not load, so that entries lack them.
 	omit []string
+	// newRows says that its reader loads no rows, so that every new entry is an insert-if-absent.
+	newRows bool
 
 	// DeleteOn lists the removals of an entry that delete its row: "delete", "take", "expire", "clear",
 	// "exhaust" (moved to a dead-letter space) and "filter" (no longer passes the sink's filter). It

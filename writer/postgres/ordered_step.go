@@ -116,7 +116,7 @@ func (s *step) classify(refusals map[datapump.LetterID]string) bool {
 	case c.Op == space.Removed:
 		s.kind = stepDelete
 	case c.Op == space.Written:
-		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra)
+		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra) || l.existing.mapping.newRows
 		s.defaulted = defaultedBy(c)
 	case c.Before == nil:
 		s.kind = stepUpsert

@@ -17,8 +17,8 @@ type optionalMethods struct{ w *Writer }
 type privateAPI struct{}
 
 // OfPart returns a mapping for a table of which a reader loads only a part.
-func (privateAPI) OfPart(m Mapping, omit []string) Mapping {
-	m.omit = omit
+func (privateAPI) OfPart(m Mapping, omit []string, newRows bool) Mapping {
+	m.omit, m.newRows = omit, newRows
 	return m
 }
 

@@ -242,8 +242,8 @@ func (w *Writer) prepare(ctx context.Context, tx pgx.Tx) (*catalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		if (m.follow || m.shared) && !w.adoptsSettings() && !w.cfg.ReadOnly {
-			return nil, &SchemaError{Table: m.Table, Problem: "follow and shared need the ordered sink of a reader", Hint: "add a reader for the table"}
+		if (m.follow || m.shared || m.omit != nil || m.newRows) && !w.adoptsSettings() && !w.cfg.ReadOnly {
+			return nil, &SchemaError{Table: m.Table, Problem: "follow, shared, omit and new_rows need the ordered sink of a reader", Hint: "add a reader for the table"}
 		}
 		if c.mapped[m.Space] = l; l.existing != nil {
 			l.existing.ofReader, l.existing.space = w.cfg.Where != nil, w.aliasedSpace(m.Space)

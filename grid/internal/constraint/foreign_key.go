@@ -32,6 +32,9 @@ func (c *checker) checkParent(rule *space.Constraint, change *Change) error {
 	switch {
 	case err != nil:
 		return err
+	case found.Fields == nil && private.Space.NewRowsOnly(&parent.Source):
+		return private.Space.Because(violation(change.Def.Name, rule),
+			"entry %.128q refers to a row that space %q does not have in memory; that space keeps only new rows, so refer to an older one by SQL", change.Key, parent.Name)
 	case found.Fields == nil:
 		return private.Space.Because(violation(change.Def.Name, rule), "entry %.128q refers to no entry of space %q", change.Key, parent.Name)
 	case found.Hidden:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 const (
@@ -196,6 +197,8 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = "is a Redis database under maxmemory; use another space, or load: on-miss with a policy that evicts"
 	case old.MemoryLimit > 0 && (!old.Evict.Deletes() || !def.Source.OnMiss):
 		problem = "has a memory limit; lift it, and use load: on-miss for a table that is too large"
+	case old.Lease > 0 && private.Space.NewRowsOnly(&def.Source):
+		problem = "has a default lease, which could end before a row is stored; use keep_for instead"
 	case old.Mode == space.Eventual:
 		problem = "is eventual"
 	case old.Mode == space.Replicated && def.Source.OnMiss:

@@ -85,6 +85,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
 		declared.FitDefinition(&def)
+		markNewRows(&def, &t)
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}
@@ -157,7 +158,7 @@ func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described
 	for i, t := range tables {
 		d := &described[i]
 		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
-		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && filled(m.router.State(), def) { // the latter is in memory already
+		if def, exists := m.router.State().Space(t.Space); !t.Scanned() || exists && filled(m.router.State(), def) { // the latter is in memory already
 			continue
 		}
 		if total += size; size > largest {

@@ -3,6 +3,7 @@ package readers
 import (
 	"fmt"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
@@ -11,9 +12,13 @@ import (
 func (m *Manager) checkPartLevel(tables []source.Table) error {
 	level, needed := m.router.State().Level, private.Space.LevelNewRows()
 	for i := 0; level < needed && i < len(tables); i++ {
-		if t := &tables[i]; t.Omits {
-			return fmt.Errorf("table %s: omit needs level %d, and the grid is at %d (spacegrid upgrade finish)", t.Name, needed, level)
+		if t := &tables[i]; t.Omits || t.NewRowsOnly {
+			return fmt.Errorf("table %s: omit and load: new-rows need level %d, and the grid is at %d (spacegrid upgrade finish)", t.Name, needed, level)
 		}
 	}
 	return nil
+}
+
+func markNewRows(def *space.Definition, t *source.Table) {
+	private.Space.SetNewRowsOnly(&def.Source, t.NewRowsOnly)
 }

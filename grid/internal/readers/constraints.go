@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,7 +129,8 @@ func listed(tables []source.Table, lists [][]source.Constraint) [][]overview.Rea
 	for i := range tables {
 		for j := 0; tables[i].Constraints && j < len(lists[i]); j++ {
 			c := &lists[i][j]
-			all[i] = append(all[i], overview.ReaderConstraint{Name: c.Name, Kind: c.Kind, Checked: c.Unchecked == "", Reason: c.Unchecked})
+			why := cmp.Or(c.Unchecked, c.Partial)
+			all[i] = append(all[i], overview.ReaderConstraint{Name: c.Name, Kind: c.Kind, Checked: why == "", Reason: why})
 		}
 	}
 	return all

@@ -119,7 +119,7 @@ func (r *run) loadSnapshot(ctx context.Context, db *database, w *writer, snapsho
 			continue
 		}
 		versions, err := w.begin(ctx, i, todo[i])
-		if err == nil && !t.OnMiss {
+		if err == nil && t.Scanned() {
 			err = r.copyRows(ctx, w, snapshot, i, todo[i])
 		}
 		if err == nil {

@@ -209,13 +209,13 @@ func (t *ownedTable) readNamed(ctx context.Context, def *space.Definition, named
 }
 
 // histories returns that of each partition, with which a stream of changes begins.
-func (t *ownedTable) histories(ctx context.Context, id space.ID) ([]space.History, error) {
-	all := make([]space.History, len(t.router.State().Table))
+func (m *Manager) histories(ctx context.Context, id space.ID) ([]space.History, error) {
+	all := make([]space.History, len(m.router.State().Table))
 	q := cluster.FollowRequest{Space: id}
 	for p := range all {
 		q.From = append(q.From, cluster.FollowFrom{Partition: space.PartitionID(p), Now: true})
 	}
-	err := t.router.Follow(ctx, q, func(it cluster.FollowItem) error {
+	err := m.router.Follow(ctx, q, func(it cluster.FollowItem) error {
 		if all[it.Partition] = it.Position.History; !slices.Contains(all, space.History{}) {
 			return errStreamEnded
 		}

@@ -63,6 +63,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	row, exists := found.Rows[v.key]
 	absent, later := e.Version == 0, max(k.last, k.created) > v.watermark
 	loads := absent && exists && !found.Outside[v.key] && !def.Source.OnMiss
+	if private.Space.NewRowsOnly(&def.Source) && (!record.Rejected || record.Seq <= k.restored) { // only a rejected delete gives a row its entry
+		loads = false
+	}
 	w.skipped = w.skipped || absent && k.inMemory && !later // a claim may hide it
 	if record.Rejected && record.Seq <= k.restored {
 		w.obsolete[v.key] = record

@@ -109,7 +109,7 @@ func (m *Manager) prune(ctx context.Context, q *Request) (result source.Pruned, 
 		if t.Owner != source.OwnerGrid {
 			return nil
 		}
-		if t.OnMiss {
+		if !t.Scanned() {
 			result.Skipped = append(result.Skipped, t.Name)
 			return nil
 		}

@@ -73,6 +73,7 @@ func (r *run) loop(ctx context.Context) error {
 	if !r.pause.paused {
 		probing.Go(func() { r.followLimits(ctx) })
 		probing.Go(func() { r.refillIDs(ctx) })
+		probing.Go(func() { r.unloadStored(ctx) })
 	}
 	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()

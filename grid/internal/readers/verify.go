@@ -28,7 +28,7 @@ const (
 type Comparison struct {
 	Table string `json:"table"`
 	Space string `json:"space"`
-	// Compared counts the table's rows, or the entries in memory if the table is loaded on a miss.
+	// Compared counts the table's rows, or the entries in memory if the table is loaded on a miss or has new rows only.
 	Compared int64 `json:"compared"`
 	// Missing counts rows without an entry, Extra entries without a row, and Different the keys whose
 	// values differ. Rows that are dead letters are missing.
@@ -77,7 +77,7 @@ type verifiers []*verifier
 // verify compares the tables of a reader with their spaces.
 func (m *Manager) verify(ctx context.Context, name string) (all []Comparison, err error) {
 	err = m.withVerifiers(ctx, name, func(tables verifiers) error {
-		loaded := slices.DeleteFunc(slices.Clone(tables), func(v *verifier) bool { return v.db.tables[v.table].OnMiss })
+		loaded := slices.DeleteFunc(slices.Clone(tables), func(v *verifier) bool { return !v.db.tables[v.table].Scanned() })
 		if err := loaded.findMissing(ctx); err != nil {
 			return err
 		}
@@ -213,10 +213,10 @@ func (v *verifier) findMissing(ctx context.Context, snapshot source.Snapshot) er
 	return flush()
 }
 
-// findExtra goes through the entries, for those without a row. For a table that is loaded on a miss, it
+// findExtra goes through the entries, for those without a row. For a table whose rows need no entry, it
 // also compares the values.
 func (v *verifier) findExtra(ctx context.Context) error {
-	onMiss := v.db.tables[v.table].OnMiss
+	partial := !v.db.tables[v.table].Scanned()
 	return scan(ctx, v.router, v.id, nil, func(entries []space.Entry) error {
 		keys := make([][]byte, len(entries))
 		for i := range entries {
@@ -225,10 +225,10 @@ func (v *verifier) findExtra(ctx context.Context) error {
 		rows, err := v.db.lookUp(ctx, v.table, keys)
 		for i := 0; err == nil && i < len(keys); i++ {
 			row, ok := rows[string(keys[i])]
-			if onMiss {
+			if partial {
 				v.Compared++
 			}
-			if !ok || onMiss && !v.equal(&entries[i], row) {
+			if !ok || partial && !v.equal(&entries[i], row) {
 				err = v.suspect(ctx, bytes.Clone(keys[i]))
 			}
 		}
@@ -257,6 +257,7 @@ func (v *verifier) decide(ctx context.Context, before []keyState) error {
 	for i, s := range after {
 		switch {
 		case s.equal || before[i].equal:
+		case s.version == 0 && v.db.tables[v.table].NewRowsOnly: // it has left memory meanwhile
 		case s.version != before[i].version || s.row != before[i].row:
 			v.Changing++
 		case s.version == 0:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
@@ -13,10 +14,14 @@ import (
 
 // Part is the settings by which only a part of a table is loaded.
 type Part struct {
-	Omit []string `json:"omit,omitempty"`
+	Omit        []string      `json:"omit,omitempty"`
+	NewRowsOnly bool          `json:"new_rows_only,omitempty"`
+	KeepFor     time.Duration `json:"keep_for_ns,omitempty"`
 }
 
-func (p *Part) same(o *Part) bool { return slices.Equal(p.Omit, o.Omit) }
+func (p *Part) same(o *Part) bool {
+	return slices.Equal(p.Omit, o.Omit) && p.NewRowsOnly == o.NewRowsOnly && p.KeepFor == o.KeepFor
+}
 
 // checkPartLevel refuses those settings while a member of an earlier release may be the one that answers, since it would
 // load the whole table.

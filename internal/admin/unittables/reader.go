@@ -16,7 +16,8 @@ type readerSettings struct {
 }
 
 type readerTable struct {
-	Omit []string `json:"omit,omitempty"`
+	Omit    []string `json:"omit,omitempty"`
+	KeepFor string   `json:"keep_for,omitempty"`
 
 	Table       string         `json:"table"`
 	Space       string         `json:"space"`
@@ -59,6 +60,12 @@ func (b *bound) inReader() readerTable {
 	t.Omit = b.Omitted
 	if b.OnMiss {
 		t.Load = "on-miss"
+	}
+	if b.NewRowsOnly {
+		t.Load = "new-rows"
+	}
+	if b.KeepFor != 0 {
+		t.KeepFor = b.KeepFor.String()
 	}
 	if b.Lease != 0 {
 		t.Lease = b.Lease.String()

@@ -50,6 +50,8 @@ type Constraint struct {
 	Fields []string
 	// Unchecked says why only the database checks it, as a clause. It is empty if the grid does.
 	Unchecked string
+	// Partial says why the database may refuse a write that has passed the grid's check, as a clause.
+	Partial string
 }
 
 // Constrain returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which

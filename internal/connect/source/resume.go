@@ -23,7 +23,7 @@ type ResumeRequest struct {
 // Pruned is the answer to DoPrune.
 type Pruned struct {
 	Rows int64 `json:"rows"`
-	// Skipped names the tables that are loaded on a miss, whose rows need no entry.
+	// Skipped names the tables that are not Scanned, whose rows need no entry.
 	Skipped []string `json:"skipped,omitempty"`
 }
 

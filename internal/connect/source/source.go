@@ -77,6 +77,9 @@ type Table struct {
 	OnMiss bool
 	// Lease is how long a row that was loaded on a miss stays in memory. 0 is forever.
 	Lease time.Duration
+	// NewRowsOnly loads no row at all. KeepFor is how long a stored entry then stays after its last write. 0 is forever.
+	NewRowsOnly bool
+	KeepFor     time.Duration
 	// Omits says that the settings name columns which are left out.
 	Omits bool
 	// Follow says of a table with OwnerGrid that its entries get what other writers do to their rows.
@@ -86,6 +89,9 @@ type Table struct {
 	// Constraints says that the space checks the table's constraints. See Constrainer.
 	Constraints bool
 }
+
+// Scanned reports whether a load goes through the table's rows, so that each is meant to have an entry.
+func (t *Table) Scanned() bool { return !t.OnMiss && !t.NewRowsOnly }
 
 // Description is what Check has found out about a table.
 type Description struct {
@@ -254,7 +260,7 @@ type Migrator interface {
 	// cursor is nil at both ends. The rows are the caller's, and are at least as new as every event
 	// that Follow has delivered before the call. It holds no lock between calls, and may fail with
 	// ErrTablesChanged. The first page may wait for the database's open transactions.
-	// A table with OnMiss has one empty page, after which the same holds for Lookup.
+	// A table that is not Scanned has one empty page, after which the same holds for Lookup.
 	Page(ctx context.Context, table int, after [][]byte) (rows []Row, next [][]byte, err error)
 }
 

@@ -140,7 +140,8 @@ type postgresSettings struct {
 type mappingSettings struct {
 	postgres.Mapping `yaml:",inline"`
 
-	Omit []string `yaml:"omit"`
+	Omit    []string `yaml:"omit"`
+	NewRows bool     `yaml:"new_rows"`
 
 	Follow     bool     `yaml:"follow"`
 	Shared     bool     `yaml:"shared"`
@@ -190,7 +191,7 @@ func setsOrdered(kind, config string) bool {
 func (s *postgresSettings) writer() postgres.Config {
 	c := postgres.Config{Schema: s.Schema, Journal: s.Journal, CheckOnly: s.CheckOnly}
 	for _, m := range s.Mappings {
-		m.Mapping = friend.Of[*postgres.Writer]().OfPart(m.Mapping, m.Omit)
+		m.Mapping = friend.Of[*postgres.Writer]().OfPart(m.Mapping, m.Omit, m.NewRows)
 		c.Mappings = append(c.Mappings, friend.Of[*postgres.Writer]().OfReader(m.Mapping, m.Follow, m.Shared, m.SQLColumns))
 	}
 	return c

@@ -120,6 +120,8 @@ type ReaderTable struct {
 	Space  string `json:"space"`
 	Owner  string `json:"owner"`
 	OnMiss bool   `json:"on_miss,omitempty"`
+	// NewRowsOnly says that the space has only the rows that the grid has inserted.
+	NewRowsOnly bool `json:"new_rows_only,omitempty"`
 	// Follow says of a table that the grid writes that its entries get the changes of other writers.
 	Follow bool `json:"follow,omitempty"`
 	Loaded bool `json:"loaded"`

@@ -47,7 +47,7 @@ function Letters({ sink, after = '', onChange }) {
       <//>`}`;
 }
 
-const loadOf = (t) => (t.loaded ? (t.on_miss ? 'on a miss' : 'loaded') : `${count(t.rows)} of about ${count(t.estimate)} rows`);
+const loadOf = (t) => (t.loaded ? (t.on_miss ? 'on a miss' : t.new_rows_only ? 'new rows only' : 'loaded') : `${count(t.rows)} of about ${count(t.estimate)} rows`);
 
 function Readers({ readers }) {
   return html`

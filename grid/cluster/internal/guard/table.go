@@ -24,7 +24,7 @@ var operateRights = map[string]access.Right{
 	"recover":       access.Grant, // it can lose acknowledged writes
 	"backed-up":     access.Grant,
 	"reader-status": access.Monitor, "reader-check": access.Operate, "reader-verify": access.Operate, "reader-await": access.Operate,
-	"reader-resume": access.Operate, "reader-reload": access.Operate, "reader-prune": access.Operate,
+	"reader-resume": access.Operate, "reader-reload": access.Operate, "reader-prune": access.Operate, "reader-discard-ids": membersOnly,
 	"backup-add":    access.Grant, // it sends all data and the hashes of all passwords elsewhere
 	"backup-status": access.Operate, "backup-now": access.Operate, "backup-pause": access.Operate, "backup-resume": access.Operate,
 	"backup-remove": access.Operate, "backup-pending": access.Operate, "backup-check": membersOnly,

@@ -1,0 +1,32 @@
+package readers
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// A version is due no earlier than keepFor after the sink has passed it, the marks stay few, and those of another history are void.
+func TestKeepMarksAgeVersions(t *testing.T) {
+	const keepFor = 80 * time.Second
+	var k keepMarks
+	histories, start := []space.History{{1}, {2}}, time.Unix(0, 0)
+	k.enter(histories)
+	for second := range space.Seq(400) {
+		now := start.Add(time.Duration(second) * time.Second)
+		due := k.due(now, keepFor)
+		if (due != nil) != (second >= 80) || due != nil && (due[0] > second-80 || due[0]+90 <= second || due[1] != 0) {
+			t.Fatalf("at second %d, %v are due", second, due)
+		}
+		k.add(map[space.PartitionID]space.Position{0: {History: histories[0], Seq: second}, 1: {History: space.History{9}, Seq: second}}, now, keepFor)
+		if len(k.Marks) > keepRounds+2 {
+			t.Fatalf("there are %d marks", len(k.Marks))
+		}
+	}
+	k.enter([]space.History{{3}, {2}})
+	if due := k.due(start.Add(time.Hour), keepFor); !slices.Equal(due, []space.Seq{0, 0}) {
+		t.Errorf("after a restore, %v are due", due)
+	}
+}
