@@ -44,7 +44,8 @@ var readerOwners = map[Owner]source.Owner{DatabaseOwns: source.OwnerDatabase, Gr
 type TableOptions struct {
 	// Table is the name in the database, as "name" or "schema.name"; default the name of the space.
 	Table string
-	// Where is an SQL condition that selects the rows to load.
+	// Where is an SQL condition that selects the rows to load. A later version may give another one, unless a table that the
+	// grid writes is not followed. Rows that enter are then loaded, and entries that leave are removed once they are stored.
 	Where string
 	// Omit names columns that are neither loaded nor written, such as a password's hash. Entries lose those fields once no
 	// running version has them in its struct. A new row gets the column's default.

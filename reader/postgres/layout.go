@@ -47,6 +47,10 @@ type tableLayout struct {
 	Labels string `json:"labels,omitempty"`
 	// Listed has the attnum of each column that the settings list, to tell a renamed one from a dropped one.
 	Listed []int `json:"listed,omitempty"`
+	// Where changes with the where of a table that the grid writes. It is empty without one, and in the state of version 0.7.0.
+	Where string `json:"where,omitempty"`
+	// Moved says that a table is stale because Where has changed.
+	Moved bool `json:"moved,omitempty"`
 	// Stale is set until the grid has read the table again.
 	Stale bool `json:"stale,omitempty"`
 }
@@ -78,7 +82,7 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 // layoutOfSettings returns the part of a layout that needs no query. c holds the settings as they are stored.
 func (t *table) layoutOfSettings(c *tableConfig) tableLayout {
 	if t.Follow { // the grid has its own record of such a table's columns
-		return tableLayout{}
+		return tableLayout{Where: because(c.Where != "" && c.Load != loadOnMiss, fingerprint([]string{c.Where}))}
 	}
 	settings, types := append([]string{c.Space, c.Where}, c.Key...), []string{}
 	var listed []int

@@ -34,7 +34,7 @@ func (db *database) Migrate(ctx context.Context, state []byte, stale []bool) (m 
 	if m.Done, err = json.Marshal(next); err != nil {
 		return m, err
 	}
-	m.Stale = make([]bool, len(tables))
+	m.Stale, m.Moved = make([]bool, len(tables)), make([]bool, len(tables))
 	copy(m.Stale, stale)
 	for i, t := range tables {
 		if t == nil {
@@ -45,8 +45,9 @@ func (db *database) Migrate(ctx context.Context, state []byte, stale []bool) (m 
 		if err := t.checkNotRenamed(&db.config.Tables[i], now, earlier); err != nil {
 			return m, err
 		}
-		now.Stale = m.Stale[i] || earlier.Stale || !now.continues(earlier, t)
-		m.Stale[i] = now.Stale
+		now.Moved = earlier.Moved || earlier.Where != "" && earlier.Where != now.Where
+		now.Stale = m.Stale[i] || earlier.Stale || now.Moved || !now.continues(earlier, t)
+		m.Stale[i], m.Moved[i] = now.Stale, now.Moved
 	}
 	if m.Begun, err = json.Marshal(next); err != nil {
 		return m, err
@@ -108,7 +109,12 @@ func (c *config) checkAlteration(previous *config) error {
 		fixed("owner", t.Owner != old.Owner)
 		fixed("key", !slices.Equal(t.Key, old.Key))
 		fixed("load", (t.Load == loadOnMiss) != (old.Load == loadOnMiss) || t.newRowsOnly() != old.newRowsOnly())
-		fixed("where", t.Where != old.Where && !t.followed() && t.Load != loadOnMiss)
+		// With a first or a last where, the constraints that span rows would change before the entries have.
+		moves := t.Follow && old.Follow && t.Where != "" && old.Where != ""
+		if t.Where != old.Where && !t.followed() && t.Load != loadOnMiss && !moves {
+			p.addf("the where of space %s cannot be altered, except from one condition to another while it is followed; "+
+				"give table %s another space, which is then loaded", t.Space, t.Table)
+		}
 	}
 	return p.err()
 }

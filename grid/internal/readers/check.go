@@ -65,7 +65,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < space.LevelConstraints && hasConstraints(db.tables) {
 		return nil, invalid(fmt.Errorf("constraints needs level %d, and the grid is at %d (spacegrid upgrade finish, or set only enforce)", space.LevelConstraints, level))
 	}
-	if err := m.checkPartLevel(db.tables); err != nil {
+	if err := m.checkPartLevel(db.tables, &old); err != nil {
 		return nil, invalid(err)
 	}
 	config, described, err := db.Check(ctx)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
@@ -160,6 +161,22 @@ func (f *follower) refreshWritten(ctx context.Context, db *database, table int) 
 	}
 	x.sweepAgain()
 	return nil
+}
+
+// removeOutside removes the entries whose rows a new where leaves out, as if SQL had moved them there. An entry with a
+// write on its way goes once the sink has stored that.
+func (f *follower) removeOutside(ctx context.Context, table int) error {
+	x, err := f.owned.rereaderOf(ctx, table)
+	if err != nil {
+		return err
+	}
+	return scan(ctx, f.router, x.def.ID, nil, func(entries []space.Entry) error {
+		keys := make([][]byte, len(entries))
+		for i := range entries {
+			keys[i] = entries[i].Key
+		}
+		return x.readNamed(ctx, keys)
+	})
 }
 
 // readMissing gives entries to those rows that have none.

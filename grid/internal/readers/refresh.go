@@ -75,6 +75,9 @@ func (f *follower) refreshAll(ctx context.Context, db *database, m *source.Migra
 				err, flushed = f.flushBeforeRefresh(ctx, i), true
 			}
 		}
+		if err == nil && i < len(m.Moved) && m.Moved[i] { // first, so that memory never has the rows of both conditions
+			err = f.removeOutside(ctx, i)
+		}
 		if err == nil {
 			err = refresh(ctx, db, i)
 		}

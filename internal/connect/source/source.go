@@ -80,6 +80,8 @@ type Table struct {
 	// NewRowsOnly loads no row at all. KeepFor is how long a stored entry then stays after its last write. 0 is forever.
 	NewRowsOnly bool
 	KeepFor     time.Duration
+	// Where is the condition on its rows, if there is one.
+	Where string
 	// Omits says that the settings name columns which are left out.
 	Omits bool
 	// Follow says of a table with OwnerGrid that its entries get what other writers do to their rows.
@@ -139,6 +141,8 @@ type Migration struct {
 	// Stale reports for each table whether its entries may differ from its rows in ways that the log does
 	// not show. The grid then reads it by Page, while it follows.
 	Stale []bool
+	// Moved reports which stale tables with Follow have another where. It may be nil.
+	Moved []bool
 	// Begun replaces the state before following, and Done replaces that once the stale tables have been read.
 	Begun, Done []byte
 }
