@@ -31,5 +31,8 @@ func (a *app) filesForTables(ctx context.Context, name, from string, tables []st
 	for _, why := range application.LeftOut {
 		a.Notef("left out: %s", why)
 	}
+	for _, advice := range application.Advice {
+		a.Notef("%s", advice)
+	}
 	return application.Files(name)
 }

@@ -31,6 +31,11 @@ SELECT attname::text, attidentity <> '' OR coalesce(pg_get_expr(adbin, adrelid) 
 FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
 WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
 
+	// rowsQuery estimates the rows of the table $1 and its partitions. The counter covers one that was never analyzed.
+	rowsQuery = `
+WITH RECURSIVE tree(oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)
+SELECT coalesce(sum(greatest(reltuples::bigint, pg_stat_get_live_tuples(oid))), 0)::bigint FROM tree JOIN pg_class USING (oid) WHERE relkind = 'r'`
+
 	// listQuery lists the tables and views of users, without partitions, each as pgtable.ParseName reads it.
 	listQuery = `
 SELECT CASE WHEN relname ~ '[."]' OR nspname ~ '[."]' THEN format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""'))
@@ -53,6 +58,8 @@ type Table struct {
 	// Only Schema sets these.
 	ForeignKeys []ForeignKey
 	Checks      []Check
+	// Rows is the estimate of the table's statistics.
+	Rows int64
 }
 
 // Detail is what a tablefit.Column leaves out.
@@ -75,7 +82,7 @@ func Describe(ctx context.Context, dsn string, names []string) (tables []Table, 
 	return tables, err
 }
 
-// Schema is Describe with foreign keys and checks. Without names, it returns all tables and views of the database.
+// Schema is Describe with foreign keys, checks and sizes. Without names, it returns all tables and views of the database.
 func Schema(ctx context.Context, dsn string, names []string) (tables []Table, err error) {
 	err = connected(ctx, dsn, func(conn *pgx.Conn) error {
 		if len(names) == 0 {
@@ -85,7 +92,9 @@ func Schema(ctx context.Context, dsn string, names []string) (tables []Table, er
 		}
 		tables, err = describeAll(ctx, conn, names)
 		for i := 0; err == nil && i < len(tables); i++ {
-			err = tables[i].readConstraints(ctx, conn)
+			if err = tables[i].readConstraints(ctx, conn); err == nil {
+				err = conn.QueryRow(ctx, rowsQuery, tables[i].OID).Scan(&tables[i].Rows)
+			}
 		}
 		return err
 	})

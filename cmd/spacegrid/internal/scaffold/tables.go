@@ -27,6 +27,8 @@ var ownerNames = map[source.Owner]string{source.OwnerDatabase: "DatabaseOwns", s
 type Tables struct {
 	// LeftOut says why each table that the application lacks cannot be used.
 	LeftOut []string
+	// Advice has sentences about large tables, and about columns that look like secrets.
+	Advice []string
 
 	owner  source.Owner
 	tables []*table
@@ -41,6 +43,8 @@ type table struct {
 	Notes []string
 	// Conditions are the tags of its checks.
 	Conditions []string
+	// Omit names the columns that are not loaded.
+	Omit []string
 }
 
 // ValidOwner reports whether tables can have an owner.
@@ -60,6 +64,8 @@ func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
 		app.tables = append(app.tables, &table{Table: d, Space: name, Type: types.unique(goName(singular(name))), Variable: variables.unique(goName(name))})
 	}
 	for _, t := range app.tables {
+		app.adviseOnSize(t)
+		app.omitSecrets(t)
 		t.addFields()
 		t.addUniqueIndexes()
 		t.addForeignKeys(app.tables)

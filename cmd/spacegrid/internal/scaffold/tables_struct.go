@@ -64,7 +64,7 @@ func whyNoField(c *tablefit.Column) string {
 func (t *table) addFields() {
 	order, taken := slices.Clone(t.Key), names{}
 	for _, c := range t.Columns {
-		if !slices.Contains(t.Key, c.Name) {
+		if !slices.Contains(t.Key, c.Name) && !slices.Contains(t.Omit, c.Name) {
 			order = append(order, c.Name)
 		}
 	}

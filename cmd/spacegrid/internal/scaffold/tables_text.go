@@ -43,10 +43,11 @@ func (app *Tables) each(text func(*table) string) string {
 
 func (app *Tables) declaration(t *table) string {
 	arguments := fmt.Sprintf("u, %q, processingunit.%s", t.Space, ownerNames[app.owner])
-	if t.Space == t.Name {
+	options := strings.Join(t.options(), ", ")
+	if options == "" {
 		return fmt.Sprintf("%s: processingunit.Table[%s](%s),", t.Variable, t.Type, arguments)
 	}
-	return fmt.Sprintf("%s: processingunit.TableWith[%s](%s, processingunit.TableOptions{Table: %q}),", t.Variable, t.Type, arguments, t.Name)
+	return fmt.Sprintf("%s: processingunit.TableWith[%s](%s, processingunit.TableOptions{%s}),", t.Variable, t.Type, arguments, options)
 }
 
 func (t *table) structText() string {

@@ -23,7 +23,7 @@ type tables struct {
 func declareTables(u *processingunit.Unit) *tables {
 	return &tables{
 		Shows:      processingunit.Table[Show](u, "Shows", processingunit.GridOwns),
-		Categories: processingunit.Table[Category](u, "categories", processingunit.GridOwns),
+		Categories: processingunit.TableWith[Category](u, "categories", processingunit.GridOwns, processingunit.TableOptions{Omit: []string{"api_key"}}),
 		Films:      processingunit.Table[Film](u, "films", processingunit.GridOwns),
 		Payments:   processingunit.Table[Payment](u, "payments", processingunit.GridOwns),
 		SalesSeats: processingunit.TableWith[SalesSeat](u, "sales_seats", processingunit.GridOwns, processingunit.TableOptions{Table: "sales.seats"}),
@@ -57,6 +57,7 @@ type Show struct {
 
 // Category is a row of the table categories.
 //
+// Column api_key of table categories looks like a secret, so Omit keeps it out of the grid.
 // Column place is left out: its type point3 has no mapping, or the role may not select it.
 type Category struct {
 	ID      int16  `grid:"id,key,auto"`

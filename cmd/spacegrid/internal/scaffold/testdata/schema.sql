@@ -3,7 +3,7 @@ CREATE TYPE rating AS ENUM ('G', 'PG-13', 'R');
 CREATE TYPE point3 AS (x int, y int, z int);
 CREATE DOMAIN year AS integer CHECK (VALUE >= 1901);
 CREATE SEQUENCE film_ids;
-CREATE TABLE categories (id smallint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name varchar(15) NOT NULL UNIQUE, picture bytea, place point3);
+CREATE TABLE categories (id smallint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name varchar(15) NOT NULL UNIQUE, picture bytea, place point3, api_key text);
 CREATE TABLE films (
   title text NOT NULL, film_id integer DEFAULT nextval('film_ids') PRIMARY KEY, category_id smallint REFERENCES categories ON DELETE SET NULL,
   sequel_of integer REFERENCES films, released year, rate numeric(4,2) DEFAULT 4.99 NOT NULL CHECK (rate >= 0 AND rate < 50.5), rating rating DEFAULT 'G',
