@@ -76,6 +76,11 @@ func data() []Suite {
 			steps: runs(test("./internal/proof/decimals", "", uncached+"-decimals.draws=23000")),
 		},
 		{
+			Name: "old-orders", About: "start a sale in front of `OLD_ORDERS`, and sell a twentieth as many in flat memory",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 9 * minute,
+			steps: runs(proof("./internal/integration", "^TestASaleInFrontOfOldOrders$", uncached+"-v -past.orders=$(OLD_ORDERS)")),
+		},
+		{
 			Name: "decimals-bench", About: "additions, indexed ranges and sums of decimals, beside integers",
 			Kind: Benchmark, Quiet: true, Usual: 2 * minute,
 			steps: runs(test("./internal/proof/decimals", "", "-count=5").bench(".")),

@@ -39,6 +39,7 @@ var Variables = []Variable{
 	{Name: "FAILOVERS", Default: "20", About: "the failovers in part 2 of `sites`"},
 	{Name: "ENTRIES", Default: "5000000", About: "the entries of `backups-bench`, and of part 6 of `sites`"},
 	{Name: "ELEMENTS", Default: "10000000", About: "the length of the list in `structures-large`"},
+	{Name: "OLD_ORDERS", Default: "20000000", About: "the rows that the tables of `old-orders` have at first; the default takes 4 GB of disk"},
 	{Name: "KEYS", Default: "1000000", About: "the keys that `redis-data` moves"},
 	{Name: "REPLAY_COMMANDS", Default: "1000000", About: "the commands that `replay` compares"},
 	{Name: "LIBRARIES", Default: ".*", About: "a regular expression for the libraries of `redis-libraries`"},
