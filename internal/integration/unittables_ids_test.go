@@ -3,12 +3,15 @@ package integration_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/internal/proof/accesstest"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
+	"github.com/spacegrid/spacegrid/internal/sys/ports"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -86,25 +89,59 @@ func TestADrawnIDOverwritesNoRow(t *testing.T) {
 	}
 }
 
-// After a setval, a member gives out no more ids of the block that it had, since SQL may get those.
+// openThree starts a grid of three members.
+func (s *tableSite) openThree() (members []*grid.Grid) {
+	s.Helper()
+	addrs, err := ports.Free(s.Context(), 6)
+	must(s, err)
+	for i := range 3 {
+		s.config.Name, s.config.Listen, s.config.Gossip, s.config.Join, s.config.Expect = "m"+strconv.Itoa(i), addrs[i], addrs[3+i], addrs[3:], 3
+		members = append(members, s.open())
+	}
+	for _, g := range members {
+		must(s, g.Ready(s.Context()))
+	}
+	return members
+}
+
+// After a setval, no member gives out more ids of the block that it had, since SQL may get those.
 func TestIDBlocksEndAfterASetval(t *testing.T) {
 	t.Parallel()
-	s, ctx := newSite(t, shared.Server(t)), t.Context()
-	g := s.open()
-	u, orders := only[order]("orders", processingunit.Shared)
-	must(t, u.Deploy(ctx, g))
-	first, err := g.NextIDs(ctx, "orders", 1)
-	must(t, err)
-	reserveIsFull := func() bool {
-		statuses, err := g.Readers(ctx)
-		must(t, err)
-		return statuses[0].Tables[0].ReservedIDs == 120_000
-	}
-	s.await("a block has left the reserve", func() bool { return !reserveIsFull() })
-	s.sql("SELECT setval('orders_id_seq', 1); INSERT INTO orders (buyer) SELECT 'sql' FROM generate_series(1, 20)")
-	s.await("a new reserve", reserveIsFull)
-	o := order{Buyer: "bob"}
-	if _, err := orders.Insert(ctx, &o); err != nil || o.ID < first[0]+64 {
-		t.Errorf("the id is %d, and the block began at %d: %v", o.ID, first[0], err)
+	const reserve, block = 120_000, 64
+	for name, open := range map[string]func(*tableSite) []*grid.Grid{
+		"three": (*tableSite).openThree,
+		"secured": func(s *tableSite) []*grid.Grid {
+			g, _ := accesstest.Open(s, s.config)
+			s.keep(g)
+			return []*grid.Grid{g}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, ctx := newSite(t, shared.Server(t)), t.Context()
+			members := open(s)
+			u, _ := only[order]("orders", processingunit.Shared)
+			must(t, errors.Join(u.Deploy(ctx, members[0]), members[0].WaitReader(ctx, "shop")))
+			draw := func() (ids []int64) {
+				for _, g := range members {
+					id, err := g.NextIDs(ctx, "orders", 1)
+					must(t, err)
+					ids = append(ids, id...)
+				}
+				return ids
+			}
+			reserved := func() int {
+				statuses, err := members[0].Readers(ctx)
+				must(t, err)
+				return int(statuses[0].Tables[0].ReservedIDs)
+			}
+			before := draw()
+			s.await("the blocks have left the reserve", func() bool { return reserved() == reserve-block*len(members) })
+			s.sql("SELECT setval('orders_id_seq', 1); INSERT INTO orders (buyer) SELECT 'sql' FROM generate_series(1, 20)")
+			s.await("a new reserve", func() bool { return reserved() == reserve })
+			if after := draw(); slices.Min(after) < slices.Max(before)+block {
+				t.Errorf("the ids are %v, and the blocks began at %v", after, before)
+			}
+		})
 	}
 }

@@ -144,3 +144,20 @@ func TestKeepForRemovesOnlyStoredEntries(t *testing.T) {
 		t.Errorf("the tables have %q", got)
 	}
 }
+
+// A delete that the database rejects gives the entry back, although no other row gets one.
+func TestNewRowsOnlyRestoresARejectedDelete(t *testing.T) {
+	t.Parallel()
+	s, ctx, u := newSite(t, shared.Server(t)), t.Context(), newRowsShop(processingunit.Shared, 0, 0)
+	g := s.open()
+	must(t, u.Deploy(ctx, g))
+	_, err := u.orders.Write(ctx, order{ID: 7, Buyer: "bob"})
+	must(t, errors.Join(err, g.FlushSink(ctx, "shop"), g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(true)})))
+	_, err = u.orders.Delete(ctx, 7)
+	must(t, err)
+	s.sql("UPDATE orders SET buyer = 'cem'")
+	must(t, errors.Join(g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(false)}), g.FlushSink(ctx, "shop"), g.WaitReader(ctx, "shop")))
+	if o, err := u.orders.Read(ctx, 7); err != nil || o.Buyer != "cem" || s.count(g, "orders") != 1 {
+		t.Errorf("the order is %+v, of %d: %v", o, s.count(g, "orders"), err)
+	}
+}

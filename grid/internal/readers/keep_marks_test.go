@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A version is due no earlier than keepFor after the sink has passed it, the marks stay few, and those of another history are void.
@@ -28,5 +30,15 @@ func TestKeepMarksAgeVersions(t *testing.T) {
 	k.enter([]space.History{{3}, {2}})
 	if due := k.due(start.Add(time.Hour), keepFor); !slices.Equal(due, []space.Seq{0, 0}) {
 		t.Errorf("after a restore, %v are due", due)
+	}
+}
+
+// A definition keeps its mark of new rows, and needs its level.
+func TestNewRowsNeedTheirLevel(t *testing.T) {
+	def := space.Definition{Name: "orders", Shape: space.ShapeFields, Source: space.Source{Reader: "shop", Number: 1}}
+	markNewRows(&def, &source.Table{NewRowsOnly: true})
+	read, err := space.DecodeDefinition(space.AppendDefinition(nil, &def))
+	if err != nil || read.Source != def.Source || !private.Space.NewRowsOnly(&read.Source) || read.Level() != space.LevelIndexChecks {
+		t.Errorf("the definition is %+v, of level %d: %v", read, read.Level(), err)
 	}
 }
