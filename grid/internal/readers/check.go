@@ -65,6 +65,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < space.LevelConstraints && hasConstraints(db.tables) {
 		return nil, invalid(fmt.Errorf("constraints needs level %d, and the grid is at %d (spacegrid upgrade finish, or set only enforce)", space.LevelConstraints, level))
 	}
+	if err := m.checkPartLevel(db.tables, &old); err != nil {
+		return nil, invalid(err)
+	}
 	config, described, err := db.Check(ctx)
 	if err == nil {
 		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described), m.checkOwned(ctx, db, q.Reader))
@@ -82,6 +85,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
 		declared.FitDefinition(&def)
+		markNewRows(&def, &t)
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}
@@ -154,7 +158,7 @@ func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described
 	for i, t := range tables {
 		d := &described[i]
 		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
-		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && filled(m.router.State(), def) { // the latter is in memory already
+		if def, exists := m.router.State().Space(t.Space); !t.Scanned() || exists && filled(m.router.State(), def) { // the latter is in memory already
 			continue
 		}
 		if total += size; size > largest {
