@@ -58,7 +58,7 @@ type leaderReplica interface {
 	regroup(ctx context.Context, l *leadership) error
 	parkAbsent(ctx context.Context, l *leadership) error
 	feedSinks(l *leadership)
-	updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress)
+	updateBackpressure(t *changelogTrimmer)
 	weights(ctx context.Context, l *leadership) map[space.PartitionID]control.Weight
 	askCapacity(ctx context.Context, m MemberID, need capacityRequest) (refusal string, err error)
 	askSurvey(ctx context.Context, m MemberID) (memberSurvey, error)

@@ -78,7 +78,7 @@ func (lp *leaderLoop) trimLogs(ctx context.Context) error {
 		t.told[p.ID()] = trim
 		commands = append(commands, group.SystemCommand{Partition: p.ID(), Command: space.TrimCommand(trim)})
 	}
-	lp.replica.updateBackpressure(t, t.requiredSinks(lp.Control.State()))
+	lp.replica.updateBackpressure(t)
 	if err := lp.l.ProposeSystem(ctx, commands); err != nil {
 		t.told = map[space.PartitionID]space.Trim{}
 		return err

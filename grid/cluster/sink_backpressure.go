@@ -117,7 +117,7 @@ func (b *changeBacklog) backpressureDeadline() time.Time {
 // backpressure until the next round. Once the member's changelogs reach half the limit, those are
 // the partitions that have more than their share, if a lagging sink pins changes that retention
 // alone would drop. Well above the limit, they are all in which such a sink lacks a change.
-func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.PartitionID][]sinkProgress) {
+func (h *groupReplica) updateBackpressure(t *changelogTrimmer) {
 	limit := h.n.backlogLimit()
 	logs, total := h.n.changelogs()
 	h.n.backlog.Store(total)
@@ -132,7 +132,7 @@ func (h *groupReplica) updateBackpressure(t *changelogTrimmer, sinks map[space.P
 	state, share, overshot := h.n.Cluster.State(), limit/2/int64(max(len(logs), 1)), total >= limit+limit/maxOvershoot
 	for id, p := range h.FSM.All() {
 		var names []string
-		for _, s := range sinks[id] {
+		for _, s := range t.requiredSinks(state, id) {
 			switch {
 			case s.watermark < t.told[id].Floor && keepsShare(state, p, s.name, share):
 				b.causes[s.name] = true
@@ -174,22 +174,19 @@ type sinkProgress struct {
 	watermark space.Seq
 }
 
-// requiredSinks returns the required sinks' watermarks for each partition, as of its latest trim.
-func (t *changelogTrimmer) requiredSinks(s *State) map[space.PartitionID][]sinkProgress {
-	all := make(map[space.PartitionID][]sinkProgress, len(t.told))
-	for id, trim := range t.told {
-		for i := range s.Sinks {
-			if !s.Sinks[i].Required {
-				continue
-			}
-			x := sinkProgress{name: s.Sinks[i].Name}
-			for _, w := range trim.Watermarks {
-				if w.Sink == s.Sinks[i].ID {
-					x.watermark = w.Seq
-				}
-			}
-			all[id] = append(all[id], x)
+// requiredSinks returns the required sinks' watermarks in a partition, as of its latest trim. They are 0 before the first.
+func (t *changelogTrimmer) requiredSinks(s *State, id space.PartitionID) (all []sinkProgress) {
+	for i := range s.Sinks {
+		if !s.Sinks[i].Required {
+			continue
 		}
+		x := sinkProgress{name: s.Sinks[i].Name}
+		for _, w := range t.told[id].Watermarks {
+			if w.Sink == s.Sinks[i].ID {
+				x.watermark = w.Seq
+			}
+		}
+		all = append(all, x)
 	}
 	return all
 }
