@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
-	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -269,7 +268,7 @@ func (tx *Tx) Write(spaceName string, e Entry) error {
 		written.Value = x.completedWrite(def, e.Value)
 	}
 	if def != nil && x.incomplete == nil { // otherwise the partition checks the completed value
-		if err := constraint.CheckEntry(def, e.Key, written.Value); err != nil {
+		if err := tx.checkWrite(def, e.Key, written.Value); err != nil {
 			return err
 		}
 	}

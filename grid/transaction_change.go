@@ -59,10 +59,11 @@ func (tx *Tx) mutate(def *space.Definition, op *space.Op, lease time.Duration, r
 	if def, err = tx.withCurrentDefaults(def, func() bool { return x.mutationsNeedDefaults(def, op.Mutations) }); err != nil {
 		return Entry{}, err
 	}
+	before := e.Value
 	if e.Value, err = private.Space.Mutate(def, op.Key, e.Kind, e.Value, op.Mutations); err != nil {
 		return Entry{}, declared.Explain(op, err)
 	}
-	if err := cmp.Or(constraint.CheckEntry(def, op.Key, e.Value), def.CheckLimits(op.Key, e.Kind, e.Value)); err != nil {
+	if err := cmp.Or(constraint.CheckEntry(def, op.Key, before, e.Value), def.CheckLimits(op.Key, e.Kind, e.Value)); err != nil {
 		return Entry{}, err
 	}
 	switch {

@@ -38,9 +38,26 @@ func (tx *Tx) CheckConstraints() error {
 func checkLimits(def *space.Definition, key, fields []byte) error {
 	err := constraint.CheckLimits(def, key, fields)
 	if err != nil {
-		return cmp.Or(constraint.CheckEntry(def, key, private.Space.Completed(def, nil, fields)), err)
+		return cmp.Or(constraint.CheckEntry(def, key, nil, private.Space.Completed(def, nil, fields)), err)
 	}
 	return nil
+}
+
+// checkWrite checks the constraints about one entry for a write that replaces it. Only if a bound on a counter may be
+// the reason for a refusal, it reads the entry, since a write that leads back to the bound passes.
+func (tx *Tx) checkWrite(def *space.Definition, key, fields []byte) error {
+	refusal := constraint.CheckEntry(def, key, nil, fields)
+	if refusal == nil || private.Space.Counters(&def.Source).IsZero() {
+		return refusal
+	}
+	before, err := tx.read(def.Name, key, false)
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return refusal
+	case err != nil:
+		return err
+	}
+	return constraint.CheckEntry(def, key, before.Value, fields)
 }
 
 // thenCheck returns the error of a transaction's function or, if there is none, that of its constraints.

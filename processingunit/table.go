@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/admin/unittables"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 	"github.com/spacegrid/spacegrid/internal/entry/tablemode"
 )
@@ -52,6 +53,14 @@ type TableOptions struct {
 	Lease  time.Duration
 	// SQLColumns are the columns of a Shared table that only SQL updates. Their changes conflict with nothing.
 	SQLColumns []string
+	// Counters are the integer or numeric columns of a Shared table to which both the grid and SQL add, such as a stock. The
+	// table gets the difference that a write makes, so a write that changes only counters conflicts with nothing. Null counts
+	// as 0. Nil keeps the Counters and Bounds of an earlier version, so that a rollback works; an empty slice ends them.
+	Counters []string
+	// Bounds compare a counter with a column or a number, as in "sold <= stock" or "stock >= 0". A write that leaves one broken,
+	// and worse than it found it, fails with grid.ErrCheck. If SQL has taken the last items meanwhile, that write alone is
+	// rejected later: see [OnRejected]. Without a database, bounds are not checked.
+	Bounds []string
 	// IDReserve is how many ids the grid keeps for an outage of the database; default 120,000.
 	IDReserve int
 	// NoFollow keeps a table with GridOwns from being followed, which takes a replication slot. Its entries then do not get
@@ -94,6 +103,7 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 			Settings: unittables.Settings{
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
+				Counters: slices.Clone(o.Counters), Bounds: slices.Clone(o.Bounds),
 			},
 		})
 		u.tables.opens = append(u.tables.opens, func(ctx context.Context, g *grid.Grid) error {
@@ -113,10 +123,15 @@ func (o *TableOptions) problem(owner Owner) string {
 		return "Lease is positive, and needs OnMiss"
 	case len(o.SQLColumns) > 0 && owner != Shared:
 		return "SQLColumns needs the owner Shared"
+	case len(o.Counters) > 0 && owner != Shared:
+		return "Counters needs the owner Shared"
 	case o.IDReserve < 0, o.IDReserve > 0 && owner == DatabaseOwns:
 		return "IDReserve is positive, and needs a table that the grid writes"
 	case o.NoFollow && owner != GridOwns:
 		return "NoFollow needs the owner GridOwns"
+	}
+	if _, err := counter.NewSet(o.Counters, o.Bounds); err != nil {
+		return err.Error()
 	}
 	return ""
 }

@@ -360,7 +360,7 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code
 	}
-	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, value) {
+	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, e.valueBefore(o.Place.Deleted != 0), value) {
 		return CodeInvalid
 	}
 	if o.Flags&FlagReturn != 0 && e.exists {
@@ -533,7 +533,7 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	if outgrown {
 		code = p.guarded(sp, KindMap, nil)
 	} else if code == OK {
-		code = p.checkChanged(sp, o.Key, kind, changed)
+		code = p.checkChanged(sp, o.Key, kind, e.valueBefore(false), changed)
 	}
 	if code == OK && !e.exists {
 		deadline, code = p.grant(sp, o.Lease)
@@ -557,13 +557,13 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	return OK
 }
 
-// checkChanged reports whether a space takes the value that mutations have made.
-func (p *Partition) checkChanged(sp *entries, key []byte, kind Kind, value []byte) Code {
+// checkChanged reports whether a space takes the value that mutations have made of the fields before.
+func (p *Partition) checkChanged(sp *entries, key []byte, kind Kind, before, value []byte) Code {
 	code := checkValue(&sp.def, kind, len(value))
 	if code == OK {
 		code = p.guarded(sp, kind, value)
 	}
-	if code == OK && (!sp.def.routed(key, kind, value) || !p.withinLimits(sp, key, kind, value)) {
+	if code == OK && (!sp.def.routed(key, kind, value) || !p.withinLimits(sp, key, kind, before, value)) {
 		code = CodeInvalid
 	}
 	return code

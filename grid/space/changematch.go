@@ -23,8 +23,9 @@ func (p *Partition) prepareChangeMatch(sp *entries, o *Op, i int) Code {
 	base := len(p.prep.values)
 	for j := range found {
 		e := &found[j]
+		before := e.Value
 		if e.Value, _, code = p.mutateEntry(sp, e, true, o.Mutations); code == OK {
-			code = p.checkChanged(sp, e.Key, e.Kind, e.Value)
+			code = p.checkChanged(sp, e.Key, e.Kind, before, e.Value)
 		}
 		if code != OK {
 			p.prep.values = p.prep.values[:base]

@@ -155,7 +155,7 @@ func (p *Partition) prepareNack(o *Op, i int, number Seq, c claim, n int) Code {
 		if code == OK {
 			code = checkValue(&e.space.def, e.entry.Kind, len(changed))
 		}
-		if code == OK && (!e.space.def.routed(e.entry.Key, e.entry.Kind, changed) || !p.withinLimits(e.space, e.entry.Key, e.entry.Kind, changed)) {
+		if code == OK && (!e.space.def.routed(e.entry.Key, e.entry.Kind, changed) || !p.withinLimits(e.space, e.entry.Key, e.entry.Kind, value, changed)) {
 			code = CodeInvalid
 		}
 		if code != OK {

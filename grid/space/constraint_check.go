@@ -29,6 +29,8 @@ type entryCheck struct {
 	// These are of a Check. typed has the paths whose values have been converted to a declared type.
 	holds, broken *predicate.Predicate
 	typed         []string
+	// counted is set if the condition consists of bounds on counters. A declared bound has nothing else.
+	counted *boundCheck
 }
 
 // entryChecks parses the conditions of a valid definition, so keep the result.
@@ -44,10 +46,11 @@ func (d *Definition) entryChecks() (checks entryChecks) {
 			check.typed = slices.DeleteFunc(check.holds.Paths(), func(path string) bool {
 				return !slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Path == path && (f.Type != predicate.Any || f.SQL != "") })
 			})
+			check.counted = d.boundsIn(c.Condition)
 		}
 		checks = append(checks, check)
 	}
-	return checks
+	return append(checks, d.boundChecks()...)
 }
 
 // parseCondition returns the condition of a constraint, bound to the declared fields.
@@ -60,18 +63,26 @@ func (d *Definition) parseCondition(text string) (*predicate.Predicate, error) {
 }
 
 // violation returns the error for the first constraint that the fields of an entry break, or nil. It does not
-// quote them, because the writer may have no right to read them.
-func (checks entryChecks) violation(spaceName string, key, fields []byte) *Error {
+// quote them, because the writer may have no right to read them. before is what they replace, or nil.
+func (checks entryChecks) violation(spaceName string, key, before, fields []byte) *Error {
 	for i := range checks {
-		if problem := checks[i].problem(fields); problem != "" {
+		if problem := checks[i].problem(before, fields); problem != "" {
 			return (&ConstraintError{Space: spaceName, Name: checks[i].Name, Kind: checks[i].Kind}).because("entry %.128q %s", key, problem)
 		}
 	}
 	return nil
 }
 
-func (c *entryCheck) problem(fields []byte) string {
-	if c.Kind == Check {
+func (c *entryCheck) problem(before, fields []byte) string {
+	switch {
+	case c.counted != nil && c.holds == nil:
+		if c.counted.refuses(before, fields) {
+			return "would break the bound " + c.Condition
+		}
+		return ""
+	case c.counted != nil && before != nil && c.broken.Match(before) && !c.counted.refuses(before, fields):
+		return "" // SQL has taken the last items, and this write leads back
+	case c.Kind == Check:
 		return c.conditionUnmet(fields)
 	}
 	v, present := msgp.Field(fields, c.Fields[0])

@@ -33,6 +33,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
+	b = appendCounters(b, d.Source.counters)
 	return append(b, d.Extra...)
 }
 
@@ -70,6 +71,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source.Limits = readLimits(&value)
 		case fieldColumns:
 			d.Source.columns = readColumns(&value)
+		case fieldCounters:
+			d.Source.counters = readCounters(&value)
 		case fieldConstraints:
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
@@ -92,6 +95,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case !d.Source.counters.IsZero():
+		return levelCounters
 	case d.hasColumns():
 		return LevelColumns
 	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.hasSQLTypes(), len(d.Aliases) > 0:

@@ -113,6 +113,9 @@ const (
 	// also lets a call ask for the recorded outcome of a request id without running.
 	LevelIndexChecks Level = 25
 
+	// levelCounters lets a shared table have counters, and lets a reader correct them.
+	levelCounters = LevelIndexChecks
+
 	// NewestLevel is the highest one that this program knows.
 	NewestLevel = LevelIndexChecks
 )

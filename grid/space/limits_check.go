@@ -60,9 +60,9 @@ func explainedError(code Code, detail string) *Error {
 }
 
 // withinLimits checks the constraints and limits of one entry for the operation that is being prepared, whose result
-// gets the explanation.
-func (p *Partition) withinLimits(sp *entries, key []byte, kind Kind, value []byte) bool {
-	if err := sp.checks.violation(sp.def.Name, key, value); err != nil {
+// gets the explanation. before has the fields that the value replaces, or is nil.
+func (p *Partition) withinLimits(sp *entries, key []byte, kind Kind, before, value []byte) bool {
+	if err := sp.checks.violation(sp.def.Name, key, before, value); err != nil {
 		p.explain(err)
 		return false
 	}

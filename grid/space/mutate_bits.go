@@ -57,7 +57,7 @@ func (p *Partition) prepareBits(e *effect, o *Op, i, n int) Code {
 		value = slices.Clip(p.prep.values[start:])
 	}
 	// The checks of a value of bytes depend only on its length, so they can precede the change.
-	deadline, code := e.entry.Deadline, p.checkChanged(e.space, o.Key, KindBytes, value)
+	deadline, code := e.entry.Deadline, p.checkChanged(e.space, o.Key, KindBytes, nil, value)
 	if code == OK && !e.exists {
 		deadline, code = p.grant(e.space, o.Lease)
 	}

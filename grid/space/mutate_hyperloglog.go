@@ -47,7 +47,7 @@ func (p *Partition) prepareHyperLogLog(e *effect, o *Op, i, n int) Code {
 	} else if e.exists {
 		return OK
 	}
-	deadline, code := e.entry.Deadline, p.checkChanged(e.space, o.Key, KindBytes, value)
+	deadline, code := e.entry.Deadline, p.checkChanged(e.space, o.Key, KindBytes, nil, value)
 	if code == OK && !e.exists {
 		deadline, code = p.grant(e.space, o.Lease)
 	}

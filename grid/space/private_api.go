@@ -3,6 +3,7 @@ package space
 import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/sys/friend"
@@ -51,6 +52,8 @@ func (privateAPI) ColumnRules(s *Source) columnrule.Table       { return s.colum
 func (privateAPI) SetColumnRules(s *Source, t columnrule.Table) { s.columns = t }
 func (privateAPI) CheckColumnsOp(d *Definition, key []byte) Op  { return d.checkColumnsOp(key) }
 
+func (privateAPI) UndoLease(d *Definition, o *Op) { d.undoLease(o) }
+
 func (privateAPI) PatchOp(d *Definition, e *Entry, patches []columnrule.Patch) Op {
 	return d.patchOp(e, patches)
 }
@@ -65,6 +68,21 @@ func (privateAPI) Completed(d *Definition, before, value []byte) []byte {
 
 func (privateAPI) Mutate(d *Definition, key []byte, kind Kind, value []byte, ms []Mutation) ([]byte, error) {
 	return d.mutate(key, kind, value, ms)
+}
+
+// Counters of shared tables.
+
+func (privateAPI) LevelCounters() Level                 { return levelCounters }
+func (privateAPI) Counters(s *Source) counter.Set       { return s.counters }
+func (privateAPI) SetCounters(s *Source, c counter.Set) { s.counters = c }
+func (privateAPI) CounterFields(d *Definition) []string { return d.counterFields() }
+
+func (privateAPI) CorrectionOp(d *Definition, e *Entry, corrections []counter.Correction, patches []columnrule.Patch) Op {
+	return d.correctionOp(e, corrections, patches)
+}
+
+func (privateAPI) RestoreOp(d *Definition, e *Entry, corrections []counter.Correction, row []byte) Op {
+	return d.restoreOp(e, corrections, row)
 }
 
 // Constraints.
@@ -85,7 +103,7 @@ func (privateAPI) ParseCondition(d *Definition, text string) (*predicate.Predica
 	return d.parseCondition(text)
 }
 
-func (privateAPI) EntryChecks(d *Definition) (violation func(spaceName string, key, fields []byte) *Error) {
+func (privateAPI) EntryChecks(d *Definition) (violation func(spaceName string, key, before, fields []byte) *Error) {
 	return d.entryChecks().violation
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
 
 // A reader fills spaces from the tables of a database. All of its state in a partition is ordinary
@@ -34,6 +35,8 @@ type Source struct {
 
 	// columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
 	columns columnrule.Table
+	// counters are the columns of a shared table to which both sides add. They need levelCounters.
+	counters counter.Set
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails
@@ -212,6 +215,8 @@ func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
 		return CodeFenced
 	case o.Code == OpSweepRows:
 		return p.prepareSweep(sp, o, i)
+	case o.correctsRow(p.Level()):
+		return p.prepareCorrection(sp, o, i)
 	case o.patchesRow(p.Level()):
 		return p.preparePatch(sp, o, i)
 	case o.Code > OpLoadRow:
@@ -242,6 +247,16 @@ func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
 	return p.writeRow(sp, o, e)
 }
 
+// replacesLease is the Limit of an OpPutRow whose lease also replaces that of an entry which exists, from levelCounters on.
+const replacesLease = 2
+
+// undoLease makes an OpPutRow end the lease that a rejected write may have given. The entry gets that of a loaded row.
+func (d *Definition) undoLease(o *Op) {
+	if o.Limit = replacesLease; d.Source.OnMiss {
+		o.Lease = d.Lease
+	}
+}
+
 // writeRow gives an effect the value of a row. A new entry gets the operation's lease, or none.
 func (p *Partition) writeRow(sp *entries, o *Op, e *effect) Code {
 	code := checkValue(&sp.def, o.Kind, len(o.Value))
@@ -251,7 +266,11 @@ func (p *Partition) writeRow(sp *entries, o *Op, e *effect) Code {
 	if code != OK {
 		return code
 	}
-	if !e.exists && o.Lease > 0 {
+	renews := !e.exists
+	if o.Limit == replacesLease && p.Level() >= levelCounters {
+		renews, e.entry.Deadline = true, Never
+	}
+	if renews && o.Lease > 0 {
 		e.entry.Deadline = p.clock.Add(o.Lease)
 	}
 	e.byReader = true

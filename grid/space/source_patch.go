@@ -19,11 +19,15 @@ const patchDigestBytes = 16
 // entry has been removed since it was read. Result.Count is the number of fields that no longer had their Old value.
 // It fails with CodeClaimed while a claim hides the entry.
 func (d *Definition) patchOp(e *Entry, patches []columnrule.Patch) Op {
-	b := binary.AppendUvarint(nil, e.Order)
-	for _, x := range patches {
-		b = appendBytes(appendBytes(appendString(b, x.Field), patchDigest(x.Old)), x.New)
-	}
+	b := appendPatches(binary.AppendUvarint(nil, e.Order), patches)
 	return Op{Code: OpPutRow, Mode: ModeUpdate, Kind: KindBytes, Space: d.ID, Target: d.Source.Number, Key: e.Key, Value: b}
+}
+
+func appendPatches(dst []byte, patches []columnrule.Patch) []byte {
+	for _, x := range patches {
+		dst = appendBytes(appendBytes(appendString(dst, x.Field), patchDigest(x.Old)), x.New)
+	}
+	return dst
 }
 
 // checkColumnsOp returns a reader's operation that changes nothing, and fails with CodeConflict unless the partition
@@ -57,23 +61,9 @@ func (p *Partition) preparePatch(sp *entries, o *Op, i int) Code {
 	if order := from.uvarint(); code != OK || !e.exists || e.entry.Order != order || e.entry.Kind != KindFields {
 		return code
 	}
-	value, missed := e.entry.Value, 0
-	for len(from.b) > 0 {
-		name, expected, next := from.string(), from.bytes(), from.bytes()
-		var err error
-		switch old, _ := msgp.Field(value, name); {
-		case from.failed || len(next) > 0 && !msgp.IsCanonical(next):
-			return CodeInvalid
-		case !bytes.Equal(expected, patchDigest(old)):
-			missed++
-		case len(next) == 0:
-			value, err = msgp.UnsetField(nil, value, name)
-		default:
-			value, err = msgp.SetField(nil, value, name, next)
-		}
-		if err != nil {
-			return editCode(err)
-		}
+	value, missed, code := patched(e.entry.Value, &from)
+	if code != OK {
+		return code
 	}
 	if p.prep.results[i].Count = missed; bytes.Equal(value, e.entry.Value) {
 		return OK
@@ -83,4 +73,34 @@ func (p *Partition) preparePatch(sp *entries, o *Op, i int) Code {
 	}
 	p.prep.results[i].Version, p.prep.made[i] = unnumbered, n
 	return OK
+}
+
+// patched applies the fields of a patch to a value. missed counts those that no longer have the expected value.
+func patched(value []byte, from *decoder) (_ []byte, missed int, code Code) {
+	for code == OK && len(from.b) > 0 {
+		name, expected, next := from.string(), from.bytes(), from.bytes()
+		switch old, _ := msgp.Field(value, name); {
+		case from.failed || len(next) > 0 && !msgp.IsCanonical(next):
+			code = CodeInvalid
+		case !bytes.Equal(expected, patchDigest(old)):
+			missed++
+		default:
+			value, code = withField(value, name, next)
+		}
+	}
+	return value, missed, code
+}
+
+// withField sets a field, or removes it if next is empty.
+func withField(value []byte, name string, next []byte) (_ []byte, code Code) {
+	var err error
+	if len(next) == 0 {
+		value, err = msgp.UnsetField(nil, value, name)
+	} else {
+		value, err = msgp.SetField(nil, value, name, next)
+	}
+	if err != nil {
+		return nil, editCode(err)
+	}
+	return value, OK
 }

@@ -86,6 +86,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		p.add(err)
 		p.add(t.checkIndexes())
 		p.add(t.checkSQLColumns())
+		p.add(db.checkCounters(ctx, t))
 		d.Notes, err = surveys[i].notes, surveys[i].notesErr
 		p.add(err)
 		if warning := t.codec.Undeclared(); warning != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 )
 
@@ -50,12 +51,16 @@ type tableConfig struct {
 	Key         []string       `yaml:"key,flow"`
 	Columns     []columnConfig `yaml:"columns,omitempty"`
 	// SQLColumns names the columns of a shared table that only SQL updates.
-	SQLColumns []string      `yaml:"sql_columns,flow,omitempty"`
-	Indexes    []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
+	SQLColumns []string `yaml:"sql_columns,flow,omitempty"`
+	// Counters names the columns of a shared table to which both sides add, and Bounds compares them with their limits.
+	Counters []string      `yaml:"counters,flow,omitempty"`
+	Bounds   []string      `yaml:"bounds,flow,omitempty"`
+	Indexes  []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
 	// IDReserve is nil for defaultIDReserve.
 	IDReserve *int `yaml:"id_reserve,omitempty"`
 
-	quoted string // Table, for a statement
+	quoted   string      // Table, for a statement
+	counters counter.Set // of Counters and Bounds
 }
 
 type columnConfig struct {
@@ -105,6 +110,7 @@ func parseConfig(text string) (*config, error) {
 		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(name[len(name)-1])), cmp.Or(t.Owner, source.OwnerDatabase)
 		t.validate(&p)
 		t.validateIDReserve(&p)
+		t.parseCounters(&p)
 		if slices.ContainsFunc(c.Tables[:i], func(u tableConfig) bool { return u.Space == t.Space }) {
 			p.addf("table %s: space %s is used twice; give each table its own", t.Table, t.Space)
 		}

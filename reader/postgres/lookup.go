@@ -25,6 +25,13 @@ func (db *database) Lookup(ctx context.Context, index int, keys [][]byte) (rows 
 
 // readRows returns the rows with the given keys that belong in the space.
 func (db *database) readRows(ctx context.Context, t *table, keys [][]byte) ([]source.Row, error) {
+	return db.readRowsBy(ctx, t, keys, func(query string, parsed [][][]byte, fn func([][]byte)) error {
+		return db.queryKeys(ctx, t, query, parsed, fn)
+	})
+}
+
+// readRowsBy is readRows with a function in the place of queryKeys.
+func (db *database) readRowsBy(ctx context.Context, t *table, keys [][]byte, run func(query string, keys [][][]byte, fn func([][]byte)) error) ([]source.Row, error) {
 	var parsed [][][]byte
 	wanted := make(map[string]bool, len(keys))
 	for _, key := range keys {
@@ -45,11 +52,11 @@ func (db *database) readRows(ctx context.Context, t *table, keys [][]byte) ([]so
 		names = append(names, quote(name))
 	}
 	query := fmt.Sprintf("%s AND (%s) IN (%s)", t.selectRows(), strings.Join(names, ", "), t.selectKeys())
-	err := db.queryKeys(ctx, t, query, parsed, collect)
+	err := run(query, parsed, collect)
 	if strings.HasPrefix(sqlState(err), dataException) {
 		if parsed, err = db.validKeys(ctx, t, parsed); err == nil {
 			rows = nil
-			err = db.queryKeys(ctx, t, query, parsed, collect)
+			err = run(query, parsed, collect)
 		}
 	}
 	if err != nil {
@@ -93,13 +100,18 @@ func (db *database) queryKeys(ctx context.Context, t *table, query string, keys 
 	if len(keys) == 0 {
 		return nil
 	}
+	return db.query(ctx, t, query, t.keyArrays(keys), fn)
+}
+
+// keyArrays returns the parameters of selectKeys.
+func (t *table) keyArrays(keys [][][]byte) [][]string {
 	arrays := make([][]string, len(t.codec.Key))
 	for n, i := range t.codec.Key {
 		for _, key := range keys {
 			arrays[n] = append(arrays[n], string(key[i]))
 		}
 	}
-	return db.query(ctx, t, query, arrays, fn)
+	return arrays
 }
 
 // query runs a query whose parameters are text arrays, and calls fn with the text forms of each row.

@@ -133,7 +133,7 @@ func (o *owned) pause(paused bool) {
 	}
 }
 
-// awaitPause blocks until every member has paused the sink.
+// awaitPause blocks until every member that feeds sinks has paused this one.
 func (o *owned) awaitPause() {
 	o.Helper()
 	for _, m := range o.g.Members() {
@@ -142,7 +142,7 @@ func (o *owned) awaitPause() {
 			o.must(err)
 			var all []grid.SinkStatus
 			o.must(json.Unmarshal(b, &all))
-			return slices.ContainsFunc(all, func(s grid.SinkStatus) bool { return s.Sink == o.name && s.State == "paused" })
+			return len(all) == 0 || slices.ContainsFunc(all, func(s grid.SinkStatus) bool { return s.Sink == o.name && s.State == "paused" })
 		})
 	}
 }

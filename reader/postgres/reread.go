@@ -46,7 +46,7 @@ func (db *database) Reread(ctx context.Context, sink string, index int, id space
 		return nil, err
 	}
 	err = db.withTable(ctx, index, func(t *table) error {
-		rows, err := db.readRows(ctx, t.withWhere(""), keys)
+		rows, err := db.rereadRows(ctx, t.withWhere(""), keys, found)
 		found.Rows = make(map[string]source.Row, len(rows))
 		for _, row := range rows {
 			found.Rows[string(row.Key)] = row

@@ -74,7 +74,7 @@ func listTables(text string) ([]source.Table, error) {
 	for i, t := range c.Tables {
 		tables[i] = source.Table{Name: t.Table, Space: t.Space, Owner: t.Owner, OnMiss: t.Load == loadOnMiss, Lease: t.Lease, Follow: t.Follow, Constraints: t.Constraints}
 		if t.shared() {
-			tables[i].Owner, tables[i].Shared = source.OwnerGrid, true
+			tables[i].Owner, tables[i].Shared, tables[i].Counters = source.OwnerGrid, true, t.counters
 		}
 	}
 	return tables, nil

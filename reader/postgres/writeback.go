@@ -21,6 +21,8 @@ type sinkMapping struct {
 	Follow     bool     `yaml:"follow,omitempty"`
 	Shared     bool     `yaml:"shared,omitempty"`
 	SQLColumns []string `yaml:"sql_columns,flow,omitempty"`
+	Counters   []string `yaml:"counters,flow,omitempty"`
+	Bounds     []string `yaml:"bounds,flow,omitempty"`
 }
 
 type sinkColumn struct {
@@ -39,6 +41,7 @@ func writeBack(text string) (kind, settings string, err error) {
 			continue
 		}
 		m := sinkMapping{Space: t.Space, Table: t.Table, Existing: true, Key: t.Key, Follow: t.Follow, Shared: t.shared(), SQLColumns: t.SQLColumns}
+		m.Counters, m.Bounds = t.Counters, t.Bounds
 		for _, column := range t.Columns {
 			m.Columns = append(m.Columns, sinkColumn{column.Name})
 		}

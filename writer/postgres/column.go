@@ -255,7 +255,7 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 		}
 		return strconv.AppendFloat(dst, v, 'g', -1, 64), ""
 	case msgp.String:
-		if text := textOf(value); decimal.Match(text) || slices.Contains([]string{"NaN", "Infinity", "-Infinity"}, string(text)) {
+		if text := textOf(value); jsonNumber.Match(text) || slices.Contains([]string{"NaN", "Infinity", "-Infinity"}, string(text)) {
 			return append(dst, text...), ""
 		}
 		return dst, noNumber
@@ -270,7 +270,7 @@ func appendNumeric(dst, value []byte) ([]byte, string) {
 // the binary form of a shopspring decimal, which is a big-endian exponent and a gob-encoded big.Int. The
 // two cannot be confused, since such an exponent begins with 0x00 or 0xff.
 func appendMarshaledNumber(dst, b []byte) ([]byte, string) {
-	if decimal.Match(b) {
+	if jsonNumber.Match(b) {
 		return append(dst, b...), ""
 	}
 	if out, ok := pgtable.AppendBinaryDecimal(dst, b); ok {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
 
 // catalogStamp changes with every change to a column of the table $1.
@@ -43,6 +44,7 @@ type existingTable struct {
 	space       *space.Definition
 	columnNames []string
 	aliased     map[string]string
+	bounds      []counter.Bound
 }
 
 // problemList collects what is wrong with one table, so that a single error tells all of it.
@@ -100,6 +102,7 @@ func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 			wrong.add("sql_columns lists "+name+", which is no column", "correct the setting with spacegrid reader alter, or give the column its name back")
 		}
 	}
+	l.bindCounters(&wrong)
 	if !readOnly {
 		l.checkPrivileges(t, &facts, &wrong)
 	}

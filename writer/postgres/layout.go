@@ -76,6 +76,7 @@ type layoutColumn struct {
 	notNull  bool
 	letters  alphabet        // of the database
 	catalog  *pgtable.Column // of an existing table
+	role     counterRole
 }
 
 // sharedLayout returns the layout of the table entry.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
 
 // Mapping gives a space a table of its own. A row is an entry; its key is the
@@ -62,6 +63,8 @@ type Mapping struct {
 	// a shared table that only SQL updates. A reader sets these for its own sink, and any other sink refuses them.
 	follow, shared bool
 	sqlColumns     []string
+	// counters are its columns to which both sides add, and bounds compare them with their limits.
+	counters, bounds []string
 }
 
 // Column is one column of a mapping.
@@ -175,6 +178,9 @@ func (m *Mapping) layout(sink int16) (*layout, error) {
 	}
 	if m.follow && !m.Existing || m.shared && !m.follow || m.sqlColumns != nil && !m.shared {
 		bad("sql_columns needs shared, that needs follow, and that needs existing")
+	}
+	if _, err := counter.NewSet(m.counters, m.bounds); err != nil || m.counters != nil && !m.shared {
+		bad("counters needs shared, and each of bounds compares one of them with a column or a number")
 	}
 	columns := slices.Clone(m.Columns)
 	extra := bookkeeping

@@ -75,7 +75,7 @@ func netRows(steps []step) (net []step) {
 			continue
 		}
 		if s.kind != stepDelete {
-			s.kind = stepUpsert
+			s.kind, s.before = stepUpsert, net[i].before // a counter gets what all updates add, unless the row is new
 		}
 		net[i] = s
 	}

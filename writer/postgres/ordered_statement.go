@@ -35,10 +35,16 @@ type statement struct {
 	call func() error
 }
 
+// What a row's value is to its column.
+const (
+	setsColumn   = 1
+	addsToColumn = 2 // the value is a difference, for a counter
+)
+
 // rowValues is the text forms of some columns of a row.
 type rowValues struct {
 	step   *step
-	mask   []byte   // for each column of the layout, 1 if it has a value
+	mask   []byte   // for each column of the layout: 0, setsColumn or addsToColumn
 	values [][]byte // nil is NULL
 }
 
@@ -57,8 +63,11 @@ func (r *rowValues) verb() verb {
 // overlay takes over the values of a later update.
 func (r *rowValues) overlay(later *rowValues) {
 	for i, set := range later.mask {
-		if set != 0 {
-			r.mask[i], r.values[i] = 1, later.values[i]
+		switch {
+		case set == addsToColumn && r.mask[i] != 0:
+			r.values[i] = sumOfTexts(r.values[i], later.values[i])
+		case set != 0:
+			r.mask[i], r.values[i] = set, later.values[i]
 		}
 	}
 }
@@ -84,10 +93,16 @@ func (l *layout) encode(s *step, inserts bool) (*rowValues, *fault) {
 		case why != nil:
 			return nil, why
 		case l.isKey(i):
+		case c.role == roleCounter && s.before != nil && !inserts:
+			if values.values[i], why = c.differenceText(c.value(&before), c.value(&after)); why != nil {
+				return nil, why
+			}
+			values.mask[i] = addsToColumn
+			continue
 		case omitted && (c.catalog.Default || !inserts), !inserts && (c.catalog.AlwaysIdentity || l.onlySQLWrites(c)), s.kind == stepUpdate && c.source == fromKey:
 			continue
 		}
-		values.mask[i], values.values[i] = 1, text
+		values.mask[i], values.values[i] = setsColumn, text
 	}
 	return values, nil
 }
@@ -101,7 +116,7 @@ func (l *layout) encodeKey(s *step) *rowValues {
 	}
 	for i := range l.columns {
 		if c := &l.columns[i]; c.source == fromKey {
-			values.mask[i], values.values[i] = 1, orEmpty(keyRow[codec.Position(c.name)])
+			values.mask[i], values.values[i] = setsColumn, orEmpty(keyRow[codec.Position(c.name)])
 		}
 	}
 	return values
@@ -118,14 +133,18 @@ func relationOf(rows []*rowValues, params [][]byte, typed bool) (string, [][]byt
 			continue
 		}
 		name, param := "grid_"+strconv.Itoa(i), "$"+strconv.Itoa(len(params)+1)
+		cast := l.columns[i].typ.cast
+		if set == addsToColumn {
+			cast = "::numeric" // a difference may exceed the range of its column
+		}
 		if len(rows) == 1 {
 			if !typed {
 				param += "::text"
 			}
-			columns, params = append(columns, param+l.columns[i].typ.cast+" AS "+name), append(params, rows[0].values[i])
+			columns, params = append(columns, param+cast+" AS "+name), append(params, rows[0].values[i])
 			continue
 		}
-		columns, arrays, names = append(columns, name+l.columns[i].typ.cast+" AS "+name), append(arrays, param+"::text[]"), append(names, name)
+		columns, arrays, names = append(columns, name+cast+" AS "+name), append(arrays, param+"::text[]"), append(names, name)
 		params = append(params, columnArray(rows, i))
 	}
 	if len(rows) == 1 {
@@ -182,9 +201,12 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 			continue
 		}
 		name, value := quote(l.columns[i].name), "w.grid_"+strconv.Itoa(i)
-		if names, values = append(names, name), append(values, value); s.verb == verbDelete || l.isKey(i) {
+		switch names, values = append(names, name), append(values, value); {
+		case s.verb == verbDelete || l.isKey(i):
 			matches = append(matches, l.sameColumn("t.", "w", i))
-		} else {
+		case set == addsToColumn:
+			sets, differs = append(sets, name+" = coalesce(t."+name+", 0) + "+value), append(differs, value+" <> 0")
+		default:
 			sets, differs = append(sets, name+" = "+value), append(differs, l.columns[i].differsFrom(value))
 		}
 	}

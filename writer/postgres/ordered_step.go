@@ -39,6 +39,8 @@ type step struct {
 	intermediate bool
 	// neverWritten says of a stepDelete that the insert of its entry was refused, and unmapped that a field has no column.
 	neverWritten, unmapped bool
+	// onlyAdds says of a stepUpdate that it changes counters, and no other column.
+	onlyAdds bool
 }
 
 func (s *step) id() entryID { return entryID{place{s.partition, s.change.Space}, string(s.change.Key)} }

@@ -17,7 +17,7 @@ type optionalMethods struct{ w *Writer }
 type privateAPI struct{}
 
 // OfReader returns a mapping with the settings that only the sink of a reader has: see the private fields of [Mapping].
-func (privateAPI) OfReader(m Mapping, follow, shared bool, sqlColumns []string) Mapping {
-	m.follow, m.shared, m.sqlColumns = follow, shared, sqlColumns
+func (privateAPI) OfReader(m Mapping, follow, shared bool, sqlColumns, counters, bounds []string) Mapping {
+	m.follow, m.shared, m.sqlColumns, m.counters, m.bounds = follow, shared, sqlColumns, counters, bounds
 	return m
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -134,6 +135,7 @@ func (o *orderedSession) lockShared(txns []*transaction) (*sharedBatch, error) {
 		for i := range t.steps {
 			s := &t.steps[i]
 			s.ifAbsent = s.ifAbsent || s.kind == stepCreate && s.sharedSpace() != ""
+			s.onlyAdds = s.changesOnlyCounters(o.migratingColumns)
 		}
 		t.all = slices.Clone(t.steps)
 	}
@@ -182,6 +184,7 @@ func (o *orderedSession) readRecords(b *sharedBatch, steps []*step) error {
 	_, err = pgx.ForEachRow(rows, []any{&n, &seq, &isRejected, &r.queue, &r.computed}, func() error {
 		if isRejected {
 			r.rejected = space.Seq(seq)
+			r.lacksRow, r.computed = splitLacksRow(r.computed)
 		}
 		id := steps[n-1].row()
 		b.before[id], b.recorded[id], r = r, true, sharedRow{}
@@ -296,13 +299,16 @@ func (o *orderedSession) recordRows(b *sharedBatch, txns []*transaction) error {
 	for _, s := range steps {
 		r := after[s.row()]
 		if r.accepted != nil {
-			if r.computed, err = computedBy(r.accepted, written[s.row()]); err != nil {
+			if r.computed, err = r.computedBy(written[s.row()]); err != nil {
 				return fmt.Errorf("postgres: record what the database has computed for row %.64q of table %s: %w", s.change.Key, s.layout.table, err)
 			}
 		}
+		if was := b.before[s.row()]; r.rejected != 0 && r.rejected == was.rejected && bytes.Equal(r.computed, was.computed) {
+			continue // writing it again could undo its removal by the reader
+		}
 		if r.rejected != 0 || r.computed != nil || r.accepted != nil && b.recorded[s.row()] {
 			spaces, keys, seqs = append(spaces, int32(s.change.Space)), append(keys, s.change.Key), append(seqs, int64(cmp.Or(r.rejected, s.change.Seq)))
-			isRejected, queues, computed = append(isRejected, r.rejected != 0), append(queues, r.queue), append(computed, r.computed)
+			isRejected, queues, computed = append(isRejected, r.rejected != 0), append(queues, r.queue), append(computed, r.recordedFields())
 		}
 	}
 	if keys != nil {

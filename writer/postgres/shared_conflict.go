@@ -25,8 +25,10 @@ type sharedRow struct {
 	// function has got that transaction.
 	rejected space.Seq
 	queue    string
-	// doomed says that this batch has rejected a write of the row, so the entry cannot have got its row back yet.
+	// doomed says that the first of those was rejected in this batch, so the entry cannot have got its row back yet.
 	doomed bool
+	// lacksRow says that the entry stands for no row of the table: its insert was rejected, or SQL has deleted the row.
+	lacksRow bool
 	// accepted is the last step of this batch that is written.
 	accepted *step
 }
@@ -54,10 +56,10 @@ func (known sharedRows) judge(txns []*transaction, migrating func(*step) []colum
 			if t.queue = cmp.Or(t.queue, s.sharedSpace()); !tracked {
 				continue
 			}
-			if t.conflict == nil {
-				t.conflict = r.conflict(s, migrating(s))
+			after := r.after(s, migrating(s))
+			if next[s.row()] = after; t.conflict == nil {
+				t.conflict = r.conflict(s, &after, migrating(s))
 			}
-			next[s.row()] = r.after(s, migrating(s))
 		}
 		rows.conclude(t, next)
 	}
@@ -75,8 +77,22 @@ func (known sharedRows) conclude(t *transaction, next sharedRows) {
 	}
 	for i := range t.all {
 		if s := &t.all[i]; s.ofExistingTable() {
-			known[s.row()] = sharedRow{values: known[s.row()].values, rejected: s.change.Seq, queue: t.queue, doomed: true}
+			r := known[s.row()]
+			known[s.row()] = r.afterRejected(s, t.queue)
 		}
+	}
+}
+
+// afterRejected returns the row that a step of a rejected transaction leaves. Later writes of the entry rest on that
+// step, unless it has only added to counters: they add their own differences, whatever it has added.
+func (r *sharedRow) afterRejected(s *step, queue string) sharedRow {
+	follows := r.follows(s)
+	if s.onlyAdds && r.values != nil && !follows {
+		return *r
+	}
+	return sharedRow{
+		values: r.values, rejected: s.change.Seq, queue: queue, doomed: r.doomed || !follows,
+		lacksRow: follows && r.lacksRow || s.kind == stepCreate || s.onlyAdds && r.values == nil,
 	}
 }
 
@@ -100,22 +116,22 @@ func (r *sharedRow) follows(s *step) bool {
 	return r.doomed || r.rejected != 0 && s.change.Previous == r.rejected
 }
 
-// conflict returns why a step must not be written, or nil.
-func (r *sharedRow) conflict(s *step, migrating []columnrule.Column) error {
+// conflict returns why a step must not be written, or nil. after is the row that it would leave.
+func (r *sharedRow) conflict(s *step, after *sharedRow, migrating []columnrule.Column) error {
 	var problem string
 	switch {
 	case s.kind == stepRefused, s.keepsValue():
-	case r.follows(s):
+	case r.follows(s) && (!s.onlyAdds || r.lacksRow):
 		problem = "an earlier transaction that wrote it was rejected"
 	case s.kind == stepCreate && r.values != nil:
 		problem = "the entry was new, but the table has a row with its key"
 	case s.kind == stepCreate, r.values == nil && s.kind == stepDelete && s.layout.traits.cascades:
 	case r.values == nil:
 		problem = "it has been deleted from the table"
-	default:
+	case !s.onlyAdds:
 		problem = r.changedColumn(s, migrating)
 	}
-	if problem == "" {
+	if problem = cmp.Or(problem, r.brokenBound(s, after)); problem == "" {
 		return nil
 	}
 	return &fault{"", fmt.Sprintf("row %.64q of table %s: %s", s.change.Key, s.layout.table, problem)}
@@ -135,6 +151,7 @@ func (r *sharedRow) changedColumn(s *step, migrating []columnrule.Column) string
 			if now, given := msgp.Field(s.change.Value, c.field()); given && !c.same(seen, now) && !c.same(now, r.values[i]) {
 				return "the transaction changes column " + c.name + ", which only SQL writes"
 			}
+		case s.kind == stepUpdate && (c.role == roleCounter || c.role == roleLimit && c.same(seen, fieldOf(s.change.Value, c, migrating))):
 		case c.same(seen, r.values[i]), computed && bytes.Equal(left, r.values[i]):
 		case seen == nil && !computed && c.catalog.Default: // the column has been added, and the entry has yet to get it
 		default:
@@ -172,21 +189,37 @@ func (r *sharedRow) after(s *step, migrating []columnrule.Column) sharedRow {
 		return sharedRow{accepted: s}
 	}
 	next = sharedRow{values: make([][]byte, len(s.layout.columns)), computed: r.computed, accepted: s}
+	if s.onlyAdds { // the entry keeps any rejected values in its other fields
+		next.rejected, next.queue, next.doomed = r.rejected, r.queue, r.doomed
+		if r.follows(s) {
+			next.rejected = s.change.Seq
+		}
+	}
 	for i := range next.values {
 		c := &s.layout.columns[i]
 		seen := fieldOf(s.change.Before, c, migrating)
-		if next.values[i] = fieldOf(s.change.Value, c, migrating); r.values != nil && bytes.Equal(seen, next.values[i]) {
+		switch next.values[i] = fieldOf(s.change.Value, c, migrating); {
+		case r.values == nil:
+		case bytes.Equal(seen, next.values[i]), s.onlyAdds && c.role != roleCounter:
 			next.values[i] = r.values[i]
+		case s.kind == stepUpdate && c.role == roleCounter:
+			next.values[i] = added(r.values[i], seen, next.values[i])
 		}
 	}
 	return next
 }
 
-// computedBy returns, as fields, the values of a row that differ from the entry which a step has written, or nil.
-func computedBy(s *step, values [][]byte) (computed []byte, err error) {
+// computedBy returns, as fields, the values of a row that differ from the entry which the accepted step has written, or nil.
+// An addition compares no column, so after one they leave out what other writers have changed.
+func (r *sharedRow) computedBy(values [][]byte) (computed []byte, err error) {
+	s := r.accepted
 	for i, value := range values {
 		c := &s.layout.columns[i]
 		if field, _ := msgp.Field(s.change.Value, c.field()); c.source != fromField || s.layout.onlySQLWrites(c) || c.same(field, value) {
+			continue
+		}
+		left, _ := msgp.Field(r.computed, c.field())
+		if uncompared := s.onlyAdds || c.role != roleNone; uncompared && c.same(r.values[i], value) && !bytes.Equal(left, value) {
 			continue
 		}
 		if computed == nil {

@@ -21,12 +21,12 @@ const (
 	outOfRange = "the number is out of the range of the column"
 )
 
-// decimal matches a number as JSON writes it. 007 and +41 are none: no column gives them back.
-var decimal = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?$`)
+// jsonNumber matches a number as JSON writes it. 007 and +41 are none: no column gives them back.
+var jsonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?$`)
 
 // exactly returns the number that a text says, or nil.
 func exactly(text []byte) *big.Rat {
-	if len(text) > maxNumberBytes || !decimal.Match(text) {
+	if len(text) > maxNumberBytes || !jsonNumber.Match(text) {
 		return nil
 	}
 	n, _ := new(big.Rat).SetString(string(text))

@@ -23,8 +23,8 @@ const hashBytes = 18
 
 // conditions are the parsed conditions of a space's constraints, with what they were made from.
 type conditions struct {
-	of      space.Definition // only its fields and constraints
-	checks  func(spaceName string, key, fields []byte) *space.Error
+	of      space.Definition // only its fields, constraints and counters
+	checks  func(spaceName string, key, before, fields []byte) *space.Error
 	partial map[string]*predicate.Predicate // by the name of a unique constraint
 	// unreadable is set instead if this program cannot parse one. A client does not validate them when it gets a definition.
 	unreadable error
@@ -53,19 +53,20 @@ func conditionsOf(def *space.Definition) *conditions {
 func (c *conditions) fit(def *space.Definition) bool {
 	return slices.EqualFunc(c.of.Constraints, def.Constraints, func(a, b space.Constraint) bool {
 		return a.Name == b.Name && a.Kind == b.Kind && a.Condition == b.Condition && a.Length == b.Length && slices.Equal(a.Fields, b.Fields)
-	}) && slices.Equal(c.of.Fields, def.Fields)
+	}) && slices.Equal(c.of.Fields, def.Fields) && private.Space.Counters(&c.of.Source) == private.Space.Counters(&def.Source)
 }
 
-// CheckEntry returns the error for the first constraint about one entry that the given fields break, or nil.
-func CheckEntry(def *space.Definition, key, fields []byte) error {
-	if len(def.Constraints) == 0 {
+// CheckEntry returns the error for the first constraint about one entry that the given fields break, or nil. before has
+// the fields that they replace, or is nil. It matters only to the bounds of counters.
+func CheckEntry(def *space.Definition, key, before, fields []byte) error {
+	if len(def.Constraints) == 0 && private.Space.Counters(&def.Source).IsZero() {
 		return nil
 	}
 	c := conditionsOf(def)
 	if c.unreadable != nil {
 		return c.unreadable
 	}
-	if err := c.checks(def.Name, key, fields); err != nil {
+	if err := c.checks(def.Name, key, before, fields); err != nil {
 		return err
 	}
 	return nil

@@ -15,7 +15,7 @@ func TestUnreadableConditionRefusesWrites(t *testing.T) {
 	def := &space.Definition{Name: "items", Shape: space.ShapeFields, Constraints: []space.Constraint{
 		{Name: "one", Kind: space.Unique, Fields: []string{"n"}, Condition: "n >"},
 	}}
-	if err := constraint.CheckEntry(def, []byte("k"), fields); !errors.Is(err, space.ErrInvalid) {
+	if err := constraint.CheckEntry(def, []byte("k"), nil, fields); !errors.Is(err, space.ErrInvalid) {
 		t.Errorf("the check of the entry: %v", err)
 	}
 	if err := constraint.Check(nil, []constraint.Change{{Def: def, Key: []byte("k"), After: fields}}); !errors.Is(err, space.ErrInvalid) {

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -65,6 +66,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < space.LevelConstraints && hasConstraints(db.tables) {
 		return nil, invalid(fmt.Errorf("constraints needs level %d, and the grid is at %d (spacegrid upgrade finish, or set only enforce)", space.LevelConstraints, level))
 	}
+	if level := m.router.State().Level; level < private.Space.LevelCounters() && slices.ContainsFunc(db.tables, func(t source.Table) bool { return !t.Counters.IsZero() }) {
+		return nil, invalid(fmt.Errorf("counters need level %d, and the grid is at %d (spacegrid upgrade finish)", private.Space.LevelCounters(), level))
+	}
 	config, described, err := db.Check(ctx)
 	if err == nil {
 		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described), m.checkOwned(ctx, db, q.Reader))
@@ -81,6 +85,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			Fields: declared.AtLevel(d.Fields, m.router.State().Level),
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
+		private.Space.SetCounters(&def.Source, t.Counters)
 		declared.FitDefinition(&def)
 		if err := def.Validate(); err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
@@ -83,6 +84,7 @@ func (r *run) newRereader(db *database, from source.Rereader, table int, def *sp
 		reported: reported, planned: make(chan struct{}, 1), arrived: make(chan struct{}, 1),
 	}
 	x.mu.source, x.mu.at = &def.Source, make([]space.Position, len(r.router.State().Table))
+	x.mu.counters = private.Space.CounterFields(def)
 	x.mu.forget()
 	return x
 }

@@ -53,6 +53,7 @@ func (w *waitingKeys) name(key []byte, foreign bool) {
 	if k.owed = k.owed || !known; foreign {
 		w.namings++
 		k.foreign, k.named, k.retryAt = true, w.namings, time.Time{}
+		k.early = k.early || w.counters != nil
 	}
 }
 
@@ -64,7 +65,7 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	absent, later := e.Version == 0, max(k.last, k.created) > v.watermark
 	loads := absent && exists && !found.Outside[v.key] && !def.Source.OnMiss
 	w.skipped = w.skipped || absent && k.inMemory && !later // a claim may hide it
-	if record.Rejected && record.Seq <= k.restored {
+	if record.Rejected && record.Seq <= k.restored && k.restored <= v.watermark {
 		w.obsolete[v.key] = record
 	}
 	put := space.Op{Code: space.OpPutRow, Space: def.ID, Target: def.Source.Number, Kind: space.KindFields, Key: e.Key, Value: row.Value}
@@ -82,6 +83,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		}
 		if exists && bytes.Equal(e.Value, row.Value) {
 			v.op.Match = e.Version
+		}
+		if v.op.Code == space.OpPutRow && !absent {
+			w.refineRestore(def, v, e, found)
 		}
 	case later && (absent || !exists):
 		w.settle(v.key, k, v.watermark, false)
@@ -108,11 +112,21 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	return true
 }
 
+// refineRestore makes the restore of an entry keep the pending additions to its counters, which the sink will accept. It also
+// has it end the lease of the rejected write.
+func (w *waitingKeys) refineRestore(def *space.Definition, v *verdict, e *space.Entry, found *source.Reread) {
+	if corrections, _ := w.correct(v, e, found); corrections != nil {
+		v.op, v.corrects = private.Space.RestoreOp(def, e, corrections, v.op.Value), true
+		return
+	}
+	private.Space.UndoLease(def, &v.op)
+}
+
 // concludeRestore records that an entry has got its row back. The key is read once more when the sink has passed that change.
 func (w *waitingKeys) concludeRestore(v *verdict) {
 	k := v.waiting
 	w.obstruct(k, noObstacle)
-	k.restored, k.due, k.owed = v.applied, v.applied, false
+	k.restored, k.due, k.owed, k.early = v.applied, v.applied, false, k.named > w.reading && w.counters != nil
 	w.rejections++
 }
 

@@ -47,7 +47,12 @@ type waitingKey struct {
 	recreated bool // by a transaction, since the key began to wait
 	absent    bool // the last round has found no entry and no claim
 	verbatim  bool // the watermark alone settles it
+	// early says that the row is read without waiting for due, so that a backlog does not keep it from the entry. It waits for
+	// passed even so, which is the watermark up to which the records of changes have been dropped.
+	early  bool
+	passed space.Seq
 	followedKey
+	countedKey
 }
 
 // changedAfter reports whether a client has changed a field after a change.
@@ -77,12 +82,13 @@ type waitingKeys struct {
 	obsolete   map[string]source.RowRecord
 	rejections int
 	verbatimState
+	counterState
 }
 
 // forget drops all keys.
 func (w *waitingKeys) forget() {
 	w.keys, w.epoch, w.differing, w.uncounted = map[string]*waitingKey{}, w.epoch+1, 0, 0
-	w.floor, w.obsolete = make([]space.Seq, len(w.at)), map[string]source.RowRecord{}
+	w.floor, w.obsolete, w.additions = make([]space.Seq, len(w.at)), map[string]source.RowRecord{}, 0
 	w.verbatimState = verbatimState{doubted: make([]space.Seq, len(w.at)), urgent: true}
 	for p := range w.at {
 		w.floor[p] = w.at[p].Seq
@@ -91,6 +97,7 @@ func (w *waitingKeys) forget() {
 
 // note takes in a change of the space.
 func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
+	defer w.noteCounters(p, c)
 	defer w.noteRecreated(c)
 	k := w.keys[string(c.Key)]
 	if k != nil && (!k.verbatim || !w.source.WritesBack(c) || !w.writesVerbatim(c)) {
@@ -111,7 +118,9 @@ func (w *waitingKeys) note(p space.PartitionID, c *space.Change) {
 		k = w.add(p, string(c.Key), c.Seq)
 		k.inMemory, k.verbatim = true, w.writesVerbatim(c)
 		w.urgent = w.urgent || !k.verbatim || len(w.keys) >= maxWaitingKeys/4
-		return
+		if w.counters == nil { // otherwise the row may be read before the sink has this change
+			return
+		}
 	}
 	k.owed, k.inMemory, k.foreign = false, true, k.foreign && c.Op != space.Written
 	if k.last, k.retryAt = c.Seq, (time.Time{}); c.Before == nil {
@@ -160,7 +169,7 @@ func (w *waitingKeys) addSwept(p space.PartitionID, e *space.Entry) {
 func (w *waitingKeys) drop(key string) {
 	if k := w.keys[key]; k != nil {
 		w.obstruct(k, noObstacle)
-		w.floor[k.partition] = max(w.floor[k.partition], k.last)
+		w.floor[k.partition], w.additions = max(w.floor[k.partition], k.last), w.additions-len(k.additions)
 		delete(w.keys, key)
 	}
 }
@@ -177,7 +186,7 @@ func (w *waitingKeys) obstruct(k *waitingKey, o obstacle) {
 // written reports whether a watermark has reached the change that a key waits for.
 func (w *waitingKeys) written(k *waitingKey, marks map[space.PartitionID]space.Position) bool {
 	mark := marks[k.partition]
-	return !mark.History.IsZero() && mark.History == w.at[k.partition].History && mark.Seq >= k.due &&
+	return !mark.History.IsZero() && mark.History == w.at[k.partition].History && (k.early || mark.Seq >= k.due) && mark.Seq >= k.passed &&
 		(!w.policy.follows || mark.Seq >= w.floor[k.partition])
 }
 
@@ -212,12 +221,13 @@ func (w *waitingKeys) settle(key string, k *waitingKey, watermark space.Seq, com
 	switch {
 	case w.keys[key] != k: // the entry has been removed meanwhile
 	case k.named > w.reading: // the row has changed again, perhaps after it was read
-	case max(k.last, k.created) <= watermark && complete:
+	case max(k.last, k.created, k.restored) <= watermark && complete && k.corrected <= k.judged:
 		w.drop(key)
 	default:
 		w.obstruct(k, noObstacle)
 		k.due, k.migrating = max(k.last, k.created, k.due), k.migrating && !complete
-		k.owed = false
+		k.owed, k.early = false, k.corrected > k.judged
+		w.dropAdditions(k, watermark)
 		maps.DeleteFunc(k.fields, func(_ string, seq space.Seq) bool { return seq <= watermark })
 	}
 }

@@ -72,6 +72,7 @@ func (x *rereader) nameRecorded(ctx context.Context, now bool) error {
 	x.withKeys(func(w *waitingKeys) {
 		for _, key := range keys {
 			w.name(key, false)
+			w.keys[string(key)].early = true // the writes that rest on a rejected one are lost until it is undone
 		}
 	})
 	return nil

@@ -42,6 +42,8 @@ type verdict struct {
 	restores bool
 	applied  space.Seq
 	record   source.RowRecord
+	// corrects says that op corrects counters.
+	corrects bool
 }
 
 // round reads the rows of the keys that are due. With all, those include the keys that have met an obstacle lately.
@@ -145,7 +147,12 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 	v = &verdict{key: key, waiting: k, watermark: found.Watermarks[k.partition].Seq}
 	row, exists := found.Rows[key]
 	changed := e.Version > v.watermark
-	switch {
+	if k.judged = e.Version; e.Version == 0 {
+		k.judged = k.corrected
+	}
+	switch record := found.Records[key]; {
+	case v.watermark < k.due && w.counters == nil && (!record.Rejected || record.Seq <= k.restored):
+		k.early = false // without counters, the fields of the change that it waits for are not recorded
 	case w.policy.follows && changed && w.at[k.partition].Seq < e.Version:
 		return nil, true
 	case w.policy.follows && w.judgeRow(def, e, found, v, now):
@@ -173,11 +180,10 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 		}
 		var patches []columnrule.Patch
 		patches, v.complete = w.policyFor(k).patches(e.Value, row.Value, func(name string) bool { return k.changedAfter(v.watermark, name) })
-		if len(patches) == 0 {
+		if v.op = w.patchOp(def, v, e, found, patches); v.op.Code == 0 {
 			w.settle(key, k, v.watermark, v.complete)
 			break
 		}
-		v.op = private.Space.PatchOp(def, e, patches)
 		if len(v.op.Value) <= space.MaxValueBytes {
 			return v, false
 		}
@@ -229,6 +235,9 @@ func (x *rereader) patch(ctx context.Context, verdicts []*verdict) (again bool, 
 func (w *waitingKeys) conclude(v *verdict, r *space.Result, now time.Time) (again bool) {
 	// The operation may have overtaken writes that the stream has yet to deliver.
 	w.doubted[v.waiting.partition] = max(w.doubted[v.waiting.partition], v.applied)
+	if v.corrects && r.Code == space.OK { // no other host has corrected it in between
+		v.waiting.judged = v.applied
+	}
 	switch err := r.Err(); {
 	case w.keys[v.key] != v.waiting:
 	case errors.Is(err, space.ErrClaimed):

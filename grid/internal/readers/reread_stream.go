@@ -49,10 +49,11 @@ func (x *rereader) noteItem(it cluster.FollowItem) error {
 	}
 	var urgent bool
 	x.withKeys(func(w *waitingKeys) {
+		at := &w.at[it.Partition]
 		for i := range it.Changes {
+			at.Seq = max(at.Seq, it.Changes[i].Seq) // if the keys overflow, the floor must cover the changes so far
 			w.note(it.Partition, &it.Changes[i])
 		}
-		at := &w.at[it.Partition]
 		if at.History.IsZero() {
 			w.floor[it.Partition] = it.Position.Seq
 		}

@@ -50,6 +50,9 @@ func Join(ctx context.Context, g *grid.Grid, u Unit, worker bool, waiting func(w
 	if ordinary || err != nil {
 		return nil, err
 	}
+	if err := u.checkLevel(engine.Router(g).State().Level); err != nil {
+		return nil, err
+	}
 	if err = p.awaitAnswer(ctx, waiting); err == nil {
 		p.self.Admitted = true
 		err = p.publish(ctx)

@@ -27,6 +27,8 @@ type readerTable struct {
 	Where       string         `json:"where,omitempty"`
 	Columns     []readerColumn `json:"columns,omitempty"`
 	SQLColumns  []string       `json:"sql_columns,omitempty"`
+	Counters    []string       `json:"counters,omitempty"`
+	Bounds      []string       `json:"bounds,omitempty"`
 	IDReserve   int            `json:"id_reserve,omitempty"`
 }
 
@@ -52,7 +54,7 @@ func (k *Keeper) readerConfig(s *state) string {
 func (b *bound) inReader() readerTable {
 	t := readerTable{
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
-		Where: b.Where, SQLColumns: b.SQLColumns, IDReserve: b.IDReserve,
+		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve,
 	}
 	if b.OnMiss {
 		t.Load = "on-miss"

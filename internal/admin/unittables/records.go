@@ -37,13 +37,17 @@ type Settings struct {
 	SQLColumns []string      `json:"sql_columns,omitempty"`
 	IDReserve  int           `json:"id_reserve,omitempty"`
 	NoFollow   bool          `json:"no_follow,omitempty"`
+	// Counters is nil in a declaration that leaves the counters and bounds as they are.
+	Counters []string `json:"counters,omitzero"`
+	Bounds   []string `json:"bounds,omitempty"`
 }
 
 func (s *Settings) writes() bool { return s.Owner != source.OwnerDatabase }
 
 func (s *Settings) equal(o *Settings) bool {
 	return s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
-		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow
+		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow &&
+		slices.Equal(s.Counters, o.Counters) && slices.Equal(s.Bounds, o.Bounds)
 }
 
 // Table is one declaration of a unit.
@@ -75,6 +79,18 @@ type Unit struct {
 	Tables []Table `json:"tables"`
 	// Publication is as in the settings of a reader.
 	Publication string `json:"publication,omitempty"`
+}
+
+// checkLevel refuses counters while a member of an earlier release may be the one that answers, since it would ignore them.
+func (u *Unit) checkLevel(level space.Level) error {
+	at := slices.IndexFunc(u.Tables, func(t Table) bool { return len(t.Counters) > 0 })
+	if at < 0 || level >= private.Space.LevelCounters() {
+		return nil
+	}
+	return &space.Error{
+		Code: space.CodeInvalid, Hint: "run spacegrid upgrade finish, and then deploy this version",
+		Detail: fmt.Sprintf("the counters of table %s need level %d, and the grid is at %d", u.Tables[at].Table, private.Space.LevelCounters(), level),
+	}
 }
 
 // instance is the entry of one process.

@@ -142,6 +142,9 @@ func (r *round) adopt(ctx context.Context, x *instance) (problems []string, _ er
 		if had && b.Owner == source.OwnerShared && s.Owner == source.OwnerGrid { // a reader cannot go back, and a rollback must work
 			s.Owner, s.SQLColumns = b.Owner, b.SQLColumns
 		}
+		if had && s.Counters == nil { // without them, a rollback during a sale would undo the waiting holds
+			s.Counters, s.Bounds = b.Counters, b.Bounds
+		}
 		if had && b.equal(&s) {
 			continue
 		}

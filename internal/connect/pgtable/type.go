@@ -91,6 +91,11 @@ type Type struct {
 // Supported reports whether the type has a mapping.
 func (t *Type) Supported() bool { return t.kind != kindUnsupported }
 
+// IsExactNumber reports whether the type is an integer or a numeric.
+func (t *Type) IsExactNumber() bool {
+	return (t.kind == kindInteger || t.kind == kindNumeric) && t.Cast != "oid"
+}
+
 // decimalType returns the type that holds all values of a numeric. That is the one for any scale unless the
 // modifier gives a precision and a scale that a space can declare.
 func decimalType(modifier int32) decimal.Type {

@@ -62,6 +62,15 @@ type Reread struct {
 	Outside map[string]bool
 	// Records has the sink's records of these keys. Rows reflect them.
 	Records map[string]RowRecord
+	// Delivered is set for a table with counters. It says exactly which changes Rows reflect, for the partitions in Watermarks.
+	Delivered map[space.PartitionID]Delivered
+}
+
+// Delivered says which changes of a partition the sink has written or rejected.
+type Delivered struct {
+	// Through is the watermark, and Ahead has the later changes, in ascending order.
+	Through space.Seq
+	Ahead   []space.Seq
 }
 
 // OwnedTable is what the catalog says about a table with OwnerGrid. The grid stores it as JSON.

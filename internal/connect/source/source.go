@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
 
 // ErrPositionLost means that the source can no longer deliver every change after a position: its
@@ -81,6 +82,8 @@ type Table struct {
 	Follow bool
 	// Shared says that the sink rejects the transactions that conflict with those writers.
 	Shared bool
+	// Counters are the columns of a shared table to which both sides add.
+	Counters counter.Set
 	// Constraints says that the space checks the table's constraints. See Constrainer.
 	Constraints bool
 }

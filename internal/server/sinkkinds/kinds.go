@@ -143,6 +143,8 @@ type mappingSettings struct {
 	Follow     bool     `yaml:"follow"`
 	Shared     bool     `yaml:"shared"`
 	SQLColumns []string `yaml:"sql_columns"`
+	Counters   []string `yaml:"counters"`
+	Bounds     []string `yaml:"bounds"`
 }
 
 // parsePostgres reads settings.
@@ -188,7 +190,7 @@ func setsOrdered(kind, config string) bool {
 func (s *postgresSettings) writer() postgres.Config {
 	c := postgres.Config{Schema: s.Schema, Journal: s.Journal, CheckOnly: s.CheckOnly}
 	for _, m := range s.Mappings {
-		c.Mappings = append(c.Mappings, friend.Of[*postgres.Writer]().OfReader(m.Mapping, m.Follow, m.Shared, m.SQLColumns))
+		c.Mappings = append(c.Mappings, friend.Of[*postgres.Writer]().OfReader(m.Mapping, m.Follow, m.Shared, m.SQLColumns, m.Counters, m.Bounds))
 	}
 	return c
 }

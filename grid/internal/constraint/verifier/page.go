@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -35,9 +36,10 @@ func (v *Verifier) verifyPage(ctx context.Context, def *space.Definition, rule *
 func checkEntries(def *space.Definition, rule *space.Constraint, page []space.Entry) error {
 	only := *def
 	only.Constraints = []space.Constraint{*rule}
+	private.Space.SetCounters(&only.Source, counter.Set{}) // a row may be beyond a declared bound
 	checks := private.Space.EntryChecks(&only)
 	for i := range page {
-		if err := checks(def.Name, page[i].Key, page[i].Value); err != nil {
+		if err := checks(def.Name, page[i].Key, nil, page[i].Value); err != nil {
 			return err
 		}
 	}
