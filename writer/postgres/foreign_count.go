@@ -44,11 +44,12 @@ type rowCensus struct {
 // did not write when they were last counted. It gives their number and a command that loads
 // them. It does not block. Rows are counted in the background from the writer's first call
 // on, for at most 0.5 % of the time or once an hour, and by CountForeignRows.
-// An ordered writer also warns of fields that no column takes, and of a resync of tables with triggers.
+// An ordered writer also warns of fields that no column takes, of rows that it has overwritten, and of a resync
+// of tables with triggers.
 func (w *Writer) ForeignRowWarnings() []string {
 	w.census.mu.Lock()
 	defer w.census.mu.Unlock()
-	all := slices.Concat(w.census.mu.warnings, w.unmapped.warnings(), w.diverged.warnings())
+	all := slices.Concat(w.census.mu.warnings, w.unmapped.warnings(), w.diverged.warnings(), w.overwritten.warnings(time.Now()))
 	if w.overwrote.Load() {
 		all = append(all, "a resync has written whole entries in no order, so columns that triggers compute may be wrong (compute them again in SQL)")
 	}

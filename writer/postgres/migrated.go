@@ -16,10 +16,12 @@ import (
 // commits only if the tables still have those versions.
 
 // outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text. It also reports whether a
-// table of $3 has a trigger, or one of $4 a rule. It hides its arrays from the planner as traitsStamp does.
+// table of $3 has a trigger, or one of $4 a rule, and reads overwrittenSetting.
+// It hides its arrays from the planner as traitsStamp does.
 const outdatedQuery = `SELECT coalesce(min(name), ''),
 		EXISTS (SELECT FROM pg_trigger WHERE tgrelid IN (SELECT unnest((SELECT $3::oid[]))) AND NOT tgisinternal AND tgenabled <> 'D')
-		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ((SELECT $4::oid[])::oid[]) AND relhasrules)
+		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ((SELECT $4::oid[])::oid[]) AND relhasrules),
+		coalesce(current_setting('` + overwrittenSetting + `', true), '')
 	FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[])) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
 
 // migrations has the record that a session follows for each table that it has written.
@@ -162,7 +164,7 @@ func (o *orderedSession) checkMigrations() error {
 	}
 	var outdated string
 	var triggered bool
-	switch err := o.tx.QueryRow(o.ctx, outdatedQuery, names, versions, family, roots).Scan(&outdated, &triggered); {
+	switch err := o.tx.QueryRow(o.ctx, outdatedQuery, names, versions, family, roots).Scan(&outdated, &triggered, &o.overwritten); {
 	case err != nil:
 		return err
 	case triggered:

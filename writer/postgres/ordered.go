@@ -40,6 +40,8 @@ type orderedSession struct {
 	wrote   bool
 	// retryLater says that a dead letter may succeed in another transaction.
 	retryLater bool
+	// overwritten is the value of overwrittenSetting before the commit.
+	overwritten string
 
 	migrations migrations
 	sharing    *sharedBatch // nil unless transactions are being written, and some table is shared
@@ -119,6 +121,7 @@ func (w *Writer) transactOrderedOnce(ctx context.Context, fn func(*orderedSessio
 	}
 	w.held.Store(o.held)
 	w.places.Store(o.nextPlaces)
+	o.reportOverwritten()
 	if w.diverged.addCascaded(o.cascaded); o.retryLater {
 		w.exchangeSoon()
 	}

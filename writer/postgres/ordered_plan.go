@@ -238,6 +238,7 @@ func (p *plan) addUpdate(row *rowValues) {
 		}
 	}
 	p.noteRepeated(row.step, sets)
+	p.o.compareOverwritten(row)
 	switch earlier := p.updated[row.step.row()]; {
 	case !sets:
 	case observed:

@@ -37,15 +37,17 @@ type statement struct {
 
 // What a row's value is to its column.
 const (
-	setsColumn   = 1
-	addsToColumn = 2 // the value is a difference, for a counter
+	setsColumn     = 1
+	addsToColumn   = 2 // the value is a difference, for a counter
+	comparesColumn = 3 // it sets the column, and the row should have rowValues.replaced
 )
 
 // rowValues is the text forms of some columns of a row.
 type rowValues struct {
-	step   *step
-	mask   []byte   // for each column of the layout: 0, setsColumn or addsToColumn
-	values [][]byte // nil is NULL
+	step     *step
+	mask     []byte   // for each column of the layout: 0, or what its value is to it
+	values   [][]byte // nil is NULL
+	replaced [][]byte // nil unless the mask has comparesColumn
 }
 
 func newRowValues(s *step) *rowValues {
@@ -66,10 +68,24 @@ func (r *rowValues) overlay(later *rowValues) {
 		switch {
 		case set == addsToColumn && r.mask[i] != 0:
 			r.values[i] = sumOfTexts(r.values[i], later.values[i])
-		case set != 0:
+		case set == 0:
+		case r.mask[i] == comparesColumn, set == comparesColumn && r.mask[i] != 0: // the row has what the earlier one replaces
+			r.values[i] = later.values[i]
+		case set == comparesColumn:
+			r.compare(i, later.replaced[i])
+			fallthrough
+		default:
 			r.mask[i], r.values[i] = set, later.values[i]
 		}
 	}
+}
+
+// compare makes the update of a column compare the row with the text that it replaces.
+func (r *rowValues) compare(column int, replaced []byte) {
+	if r.replaced == nil {
+		r.replaced = make([][]byte, len(r.values))
+	}
+	r.mask[column], r.replaced[column] = comparesColumn, replaced
 }
 
 // encode returns the key and the columns that a step writes: those that have changed, or all that the entry gives.
@@ -128,24 +144,29 @@ func (l *layout) encodeKey(s *step) *rowValues {
 func relationOf(rows []*rowValues, params [][]byte, typed bool) (string, [][]byte) {
 	l := rows[0].step.layout
 	var columns, arrays, names []string
-	for i, set := range rows[0].mask {
-		if set == 0 {
-			continue
-		}
-		name, param := "grid_"+strconv.Itoa(i), "$"+strconv.Itoa(len(params)+1)
-		cast := l.columns[i].typ.cast
-		if set == addsToColumn {
-			cast = "::numeric" // a difference may exceed the range of its column
-		}
+	add := func(name, cast string, text func(*rowValues) []byte) {
+		param := "$" + strconv.Itoa(len(params)+1)
 		if len(rows) == 1 {
 			if !typed {
 				param += "::text"
 			}
-			columns, params = append(columns, param+cast+" AS "+name), append(params, rows[0].values[i])
-			continue
+			columns, params = append(columns, param+cast+" AS "+name), append(params, text(rows[0]))
+			return
 		}
 		columns, arrays, names = append(columns, name+cast+" AS "+name), append(arrays, param+"::text[]"), append(names, name)
-		params = append(params, columnArray(rows, i))
+		params = append(params, columnArray(rows, text))
+	}
+	for i, set := range rows[0].mask {
+		cast := l.columns[i].typ.cast
+		switch set {
+		case 0:
+			continue
+		case addsToColumn:
+			cast = "::numeric" // a difference may exceed the range of its column
+		case comparesColumn:
+			add("grid_replaced_"+strconv.Itoa(i), "::text", func(r *rowValues) []byte { return r.replaced[i] })
+		}
+		add("grid_"+strconv.Itoa(i), cast, func(r *rowValues) []byte { return r.values[i] })
 	}
 	if len(rows) == 1 {
 		return "(SELECT 1 AS grid_row, " + strings.Join(columns, ", ") + ")", params
@@ -175,11 +196,11 @@ func (l *layout) partitions() int {
 // prunes reports whether the statement finds its rows in a table of many partitions.
 func (s *statement) prunes() bool { return s.verb != verbInsert && s.step.layout.partitions() > 0 }
 
-func columnArray(rows []*rowValues, column int) []byte {
+func columnArray(rows []*rowValues, text func(*rowValues) []byte) []byte {
 	var a array
 	a.reset(pgtype.TextOID)
 	for _, r := range rows {
-		a.addText(r.values[column])
+		a.addText(text(r))
 	}
 	return a.bytes()
 }
@@ -206,6 +227,8 @@ func (s *statement) text(params [][]byte) (string, [][]byte) {
 			matches = append(matches, l.sameColumn("t.", "w", i))
 		case set == addsToColumn:
 			sets, differs = append(sets, name+" = coalesce(t."+name+", 0) + "+value), append(differs, value+" <> 0")
+		case set == comparesColumn && s.verb == verbUpdate:
+			sets = append(sets, name+" = "+l.notingOverwritten(i, value))
 		default:
 			sets, differs = append(sets, name+" = "+value), append(differs, l.columns[i].differsFrom(value))
 		}

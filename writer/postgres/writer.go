@@ -34,11 +34,12 @@ type Writer struct {
 	server   atomic.Pointer[string] // which one answered last, nil before the first
 	pooled   atomic.Bool            // a pooler stands before it
 
-	exchanger exchanger
-	census    rowCensus
-	unmapped  unmappedFields
-	diverged  divergences
-	aliased   sync.Map // see followsAliases
+	exchanger   exchanger
+	census      rowCensus
+	unmapped    unmappedFields
+	diverged    divergences
+	overwritten overwrittenRows
+	aliased     sync.Map // see followsAliases
 	// overwrote says that a resync has updated rows, and that some table has triggers.
 	overwrote atomic.Bool
 

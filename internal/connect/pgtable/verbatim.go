@@ -132,6 +132,24 @@ func (t *Type) verbatim(value []byte) bool {
 	}
 }
 
+// CastToText returns what a cast to text makes of a column to which a value was written. That is nil for an absent or null
+// one. It reports false if the type converts the value, or the text depends on the session.
+func (t *Type) CastToText(value []byte) (text []byte, certain bool) {
+	switch {
+	case t.form != formBool && t.form != formInteger && t.form != formDecimal && t.form != formText && t.form != formUUID:
+		return nil, false
+	case value == nil || msgp.KindOf(value) == msgp.Nil:
+		return nil, true
+	case !t.verbatim(value):
+		return nil, false
+	case t.form == formBool:
+		text, err := msgp.AppendJSON(nil, value)
+		return text, err == nil
+	}
+	text, err := t.AppendText([]byte{}, value)
+	return text, err == nil
+}
+
 func (t *Type) verbatimText(text []byte) bool {
 	switch t.form {
 	case formText:
