@@ -26,6 +26,8 @@ const (
 	readerStatusTimeout = 3 * time.Second
 	// readerPartitionsTimeout is how long AddReader and AlterReader wait for the partitions.
 	readerPartitionsTimeout = 30 * time.Second
+	// restoredWait is how long AlterReader waits until the entries of rejected writes have their rows back.
+	restoredWait = 15 * time.Second
 )
 
 type (
@@ -101,8 +103,8 @@ func (g *Grid) checkReader(ctx context.Context, def *cluster.AddReader, config s
 // while their changes take effect; WaitReader blocks until they have.
 //
 // It returns ErrNotFound if there is no such reader, and ErrInvalid if a check fails or a setting cannot
-// be altered. Before a table that the grid owns is left out, it fails as CheckDelivered does, unless
-// force is set. In all these cases nothing has changed. It needs space.LevelOrdered.
+// be altered. Before a table that the grid owns is left out, it fails as CheckDelivered does, and
+// waits until rejected writes are undone, unless force is set. In all these cases nothing has changed. It needs space.LevelOrdered.
 func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool) error {
 	if err := cmp.Or(g.needLevel(ctx, space.LevelOrdered, "altering a reader"), g.router.Agree(ctx)); err != nil {
 		return err
@@ -120,12 +122,33 @@ func (g *Grid) AlterReader(ctx context.Context, name, config string, force bool)
 		if err := g.CheckDelivered(ctx, name, released...); err != nil {
 			return err
 		}
+		if err := g.awaitRestored(ctx, name); err != nil {
+			return err
+		}
 	}
 	alter.Before = checked.Before
 	if _, err := g.router.Control(ctx, alter); err != nil {
 		return handle.AsRefusal(err)
 	}
 	return g.awaitReaderPartitions(ctx, name)
+}
+
+// awaitRestored blocks until a reader with a shared table has undone the writes that its sink has rejected so far.
+func (g *Grid) awaitRestored(ctx context.Context, name string) error {
+	all, err := g.readerStatuses(ctx, "")
+	shares := func(t overview.ReaderTable) bool { return t.Owner == string(source.OwnerShared) }
+	if !slices.ContainsFunc(all, func(s ReaderStatus) bool { return s.Name == name && slices.ContainsFunc(s.Tables, shares) }) {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, restoredWait)
+	defer cancel()
+	if err := g.WaitReader(limited, name); err != nil {
+		return &space.Error{
+			Code: space.CodeUnreachable, Detail: "the entries of a table that is left out may still have rejected writes: " + err.Error(),
+			Hint: "nothing was changed; repeat this when spacegrid reader wait succeeds, or force it",
+		}
+	}
+	return nil
 }
 
 // awaitReaderPartitions blocks until a member has seen every partition tie the spaces of a reader to it. It asks the

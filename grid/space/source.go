@@ -208,8 +208,8 @@ func (p *Partition) prepareSourced(sp *entries, o *Op, i int) (code Code, done b
 	return code, code != OK
 }
 
-// prepareRow prepares an operation of a reader.
-func (p *Partition) prepareRow(sp *entries, o *Op, i int) Code {
+// prepareVisibleRow is prepareRow for an entry that no claim hides.
+func (p *Partition) prepareVisibleRow(sp *entries, o *Op, i int) Code {
 	switch {
 	case o.Target != sp.def.Source.Number:
 		return CodeFenced

@@ -189,7 +189,7 @@ func (o *orderedSession) nameReached(rows []*step) error {
 	if err != nil {
 		return err
 	}
-	var named []*step
+	var named, gone []*step
 	seen := map[rowID]bool{}
 	for _, s := range rows {
 		is := found[s.row()]
@@ -198,7 +198,11 @@ func (o *orderedSession) nameReached(rows []*step) error {
 		}
 		if named, seen[s.row()] = append(named, s), true; !is.exists {
 			o.cascaded[s.layout]-- // its entry follows, so there is nothing to warn of
+			gone = append(gone, s)
 		}
+	}
+	if err := o.recordCascaded(gone); err != nil {
+		return err
 	}
 	return o.nameKeys(reader.NamedCascade, named)
 }

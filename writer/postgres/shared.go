@@ -35,10 +35,11 @@ type sharedBatch struct {
 }
 
 // sharedStatements are those for the records.
-type sharedStatements struct{ readRows, putRows, putJobs string }
+type sharedStatements struct{ readRows, putRows, putJobs, readOffers, putCascaded string }
 
 func newSharedStatements(fill func(string) string) sharedStatements {
 	return sharedStatements{
+		readOffers: fill(readOffersStatement), putCascaded: fill(putCascadedStatement),
 		readRows: fill(`SELECT x.n, r.seq, r.rejected, r.queue, r.computed FROM unnest($1::integer[], $2::bytea[]) WITH ORDINALITY AS x(space, key, n)
 			JOIN {schema}.shared_row r ON (r.sink, r.space, r.key) = ({sink}, x.space, x.key)`),
 		putRows: fill(`INSERT INTO {schema}.shared_row (sink, space, key, seq, rejected, queue, computed)
@@ -143,12 +144,17 @@ func (o *orderedSession) lockShared(txns []*transaction) (*sharedBatch, error) {
 	if err := o.readRecords(b, steps); err != nil {
 		return nil, err
 	}
+	tracked := make(sharedRows, len(steps))
+	if err := o.readOffers(tracked, steps); err != nil {
+		return nil, err
+	}
 	steps = slices.DeleteFunc(steps, func(s *step) bool { return s.sharedSpace() == "" && b.before[s.row()].rejected == 0 })
 	found, err := o.readRows(steps, true)
-	tracked := make(sharedRows, len(steps))
 	for _, s := range steps {
 		r := b.before[s.row()]
-		r.values = found[s.row()]
+		if r.values = found[s.row()]; r.values == nil && r.rejected == 0 && s.layout.traits.cascades && !o.readerRuns(s) {
+			r.lacksRow = true // the sink's cascades are not recorded then
+		}
 		tracked[s.row()] = r
 	}
 	b.before = tracked
@@ -184,8 +190,8 @@ func (o *orderedSession) readRecords(b *sharedBatch, steps []*step) error {
 	_, err = pgx.ForEachRow(rows, []any{&n, &seq, &isRejected, &r.queue, &r.computed}, func() error {
 		if isRejected {
 			r.rejected = space.Seq(seq)
-			r.lacksRow, r.computed = splitLacksRow(r.computed)
 		}
+		r.setRecordedFields(r.computed)
 		id := steps[n-1].row()
 		b.before[id], b.recorded[id], r = r, true, sharedRow{}
 		return nil
@@ -299,6 +305,7 @@ func (o *orderedSession) recordRows(b *sharedBatch, txns []*transaction) error {
 	for _, s := range steps {
 		r := after[s.row()]
 		if r.accepted != nil {
+			r.lacksRow = r.values != nil && written[s.row()] == nil && s.sharedSpace() != "" && s.layout.traits.cascades
 			if r.computed, err = r.computedBy(written[s.row()]); err != nil {
 				return fmt.Errorf("postgres: record what the database has computed for row %.64q of table %s: %w", s.change.Key, s.layout.table, err)
 			}
@@ -306,7 +313,7 @@ func (o *orderedSession) recordRows(b *sharedBatch, txns []*transaction) error {
 		if was := b.before[s.row()]; r.rejected != 0 && r.rejected == was.rejected && bytes.Equal(r.computed, was.computed) {
 			continue // writing it again could undo its removal by the reader
 		}
-		if r.rejected != 0 || r.computed != nil || r.accepted != nil && b.recorded[s.row()] {
+		if r.rejected != 0 || r.computed != nil || r.accepted != nil && r.lacksRow || r.accepted != nil && b.recorded[s.row()] {
 			spaces, keys, seqs = append(spaces, int32(s.change.Space)), append(keys, s.change.Key), append(seqs, int64(cmp.Or(r.rejected, s.change.Seq)))
 			isRejected, queues, computed = append(isRejected, r.rejected != 0), append(queues, r.queue), append(computed, r.recordedFields())
 		}

@@ -28,7 +28,10 @@ type sharedRow struct {
 	// doomed says that the first of those was rejected in this batch, so the entry cannot have got its row back yet.
 	doomed bool
 	// lacksRow says that the entry stands for no row of the table: its insert was rejected, or SQL has deleted the row.
+	// Without a rejected change, it says that a cascade of the sink has deleted the row.
 	lacksRow bool
+	// offered are the values that those changes have given to the entry, and to which foreign keys can refer.
+	offered []valueDigest
 	// accepted is the last step of this batch that is written.
 	accepted *step
 }
@@ -41,6 +44,7 @@ type sharedRows map[rowID]sharedRow
 func (known sharedRows) judge(txns []*transaction, migrating func(*step) []columnrule.Column) sharedRows {
 	rows, next := make(sharedRows, len(known)), sharedRows{}
 	maps.Copy(rows, known)
+	values := known.rejectedValues()
 	for _, t := range txns {
 		clear(next)
 		t.steps, t.queue, t.conflict = t.steps[:0], "", nil
@@ -61,7 +65,9 @@ func (known sharedRows) judge(txns []*transaction, migrating func(*step) []colum
 				t.conflict = r.conflict(s, &after, migrating(s))
 			}
 		}
+		values.judge(t)
 		rows.conclude(t, next)
+		values.conclude(t)
 	}
 	return rows
 }
@@ -90,8 +96,12 @@ func (r *sharedRow) afterRejected(s *step, queue string) sharedRow {
 	if s.onlyAdds && r.values != nil && !follows {
 		return *r
 	}
+	var offered []valueDigest
+	if follows {
+		offered = slices.Clip(r.offered)
+	}
 	return sharedRow{
-		values: r.values, rejected: s.change.Seq, queue: queue, doomed: r.doomed || !follows,
+		values: r.values, rejected: s.change.Seq, queue: queue, doomed: r.doomed || !follows, offered: s.appendOffers(offered),
 		lacksRow: follows && r.lacksRow || s.kind == stepCreate || s.onlyAdds && r.values == nil,
 	}
 }
@@ -125,7 +135,7 @@ func (r *sharedRow) conflict(s *step, after *sharedRow, migrating []columnrule.C
 		problem = "an earlier transaction that wrote it was rejected"
 	case s.kind == stepCreate && r.values != nil:
 		problem = "the entry was new, but the table has a row with its key"
-	case s.kind == stepCreate, r.values == nil && s.kind == stepDelete && s.layout.traits.cascades:
+	case s.kind == stepCreate, r.values == nil && s.kind == stepDelete && r.lacksRow && r.rejected == 0:
 	case r.values == nil:
 		problem = "it has been deleted from the table"
 	case !s.onlyAdds:
@@ -190,7 +200,7 @@ func (r *sharedRow) after(s *step, migrating []columnrule.Column) sharedRow {
 	}
 	next = sharedRow{values: make([][]byte, len(s.layout.columns)), computed: r.computed, accepted: s}
 	if s.onlyAdds { // the entry keeps any rejected values in its other fields
-		next.rejected, next.queue, next.doomed = r.rejected, r.queue, r.doomed
+		next.rejected, next.queue, next.doomed, next.offered = r.rejected, r.queue, r.doomed, r.offered
 		if r.follows(s) {
 			next.rejected = s.change.Seq
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
-	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
 // A counter gets the difference that an update makes, instead of its value. That happens once, because the watermark commits
@@ -22,9 +21,6 @@ const (
 	roleCounter
 	roleLimit // a bound compares a counter with it
 )
-
-// lacksRowField marks sharedRow.lacksRow among the computed fields of a record. No column has this name.
-const lacksRowField = ""
 
 // bindCounters gives the columns their roles. A counter that is renamed must not be overwritten, so the sink then waits.
 func (l *layout) bindCounters(wrong *problemList) {
@@ -137,20 +133,4 @@ func sumOfTexts(value, difference []byte) []byte {
 		return value
 	}
 	return sum.Append(nil)
-}
-
-// recordedFields returns the column computed of a row's record.
-func (r *sharedRow) recordedFields() []byte {
-	if !r.lacksRow {
-		return r.computed
-	}
-	return msgp.AppendBool(msgp.AppendString(msgp.AppendMapHeader(nil, 1), lacksRowField), true) // a rejection leaves no other
-}
-
-// splitLacksRow is the inverse of recordedFields.
-func splitLacksRow(fields []byte) (lacksRow bool, computed []byte) {
-	if _, lacksRow = msgp.Field(fields, lacksRowField); lacksRow {
-		return true, nil
-	}
-	return false, fields
 }

@@ -29,6 +29,8 @@ type tableTraits struct {
 	resets   bool // one of those gets its default
 	// paths lead to the tables that its deletes reach, if it is a reader's.
 	paths []cascadePath
+	// outgoing are its foreign keys to mapped tables, and incoming theirs to it, if some table is shared.
+	outgoing, incoming []reference
 	// family is the table with its partitions, or with the tables that inherit from it.
 	family []uint32
 }
@@ -144,6 +146,9 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 				refers: len(t.Parents) > 0, related: t.Related || len(t.Parents) > 0, depth: depthOf(l.oid, parents, depths),
 			}
 		}
+	}
+	if err == nil && w.sharesRows() {
+		err = c.readReferences(ctx, tx)
 	}
 	if err != nil {
 		return err

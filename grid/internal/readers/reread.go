@@ -63,6 +63,7 @@ type rereader struct {
 	swept  uint64 // the epoch that it has covered
 	heads  []space.Seq
 	looked time.Time // at the sink's records
+	passed uint64    // the last request of a wait for which passRestores has run
 	// noRecordsAt is the stamp of the rows at which there were none.
 	noRecordsAt lastStamp
 
@@ -211,6 +212,9 @@ func (x *rereader) step(ctx context.Context, plan rereadPlan) (moved, busy bool,
 			report.migrated = plan.policy
 		}
 	}
+	if !result.again && asked {
+		result.again = x.passRestores(ctx, plan.round)
+	}
 	if !result.again {
 		report.round = plan.round
 	}
@@ -238,10 +242,11 @@ func (x *rereader) unfinished(policy *rereadPolicy) string {
 
 func (x *rereader) differences(c *census) (all []string) {
 	for o, text := range [obstacles]string{
-		obstacleHeld:  "have dead letters (replay or drop those)",
-		obstaclePrune: "are not made for their rows until reader resume has been repeated with --keep grid",
-		obstacleNoRow: "have no row, because a trigger, a cascade or another client has removed it, or its letter was dropped (delete the entries, or insert the rows)",
-		obstacleUnfit: "have rows that cannot be entries (correct the rows)",
+		obstacleHeld:   "have dead letters (replay or drop those)",
+		obstacleHidden: "differ from their rows until their claims end (spacegrid jobs list shows those)",
+		obstaclePrune:  "are not made for their rows until reader resume has been repeated with --keep grid",
+		obstacleNoRow:  "have no row, because a trigger, a cascade or another client has removed it, or its letter was dropped (delete the entries, or insert the rows)",
+		obstacleUnfit:  "have rows that cannot be entries (correct the rows)",
 	} {
 		if text != "" && c.count[o] > 0 {
 			all = append(all, fmt.Sprintf("entries of table %s %s: %d, such as %.64q", x.name, text, c.count[o], c.example[o]))

@@ -27,6 +27,8 @@ type followedKey struct {
 	named uint64
 	// inMemory says that the entry is known to exist, so that reading it loads nothing.
 	inMemory bool
+	// hidden says that a claim has hidden the entry, so it is read as a job.
+	hidden bool
 	// restored is the change by which the entry has last got its row back after a rejection.
 	restored space.Seq
 }
@@ -84,7 +86,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		if exists && bytes.Equal(e.Value, row.Value) {
 			v.op.Match = e.Version
 		}
-		if v.op.Code == space.OpPutRow && !absent {
+		if absent { // it fails if a claim hides the entry
+			v.op.Mode = space.ModeInsert
+		} else if v.op.Code == space.OpPutRow {
 			w.refineRestore(def, v, e, found)
 		}
 	case later && (absent || !exists):
@@ -96,6 +100,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		v.op, v.complete = put, true
 	case absent && (k.migrating || record.Seq != 0):
 		v.op, v.probe, v.record = private.Space.PatchOp(def, e, nil), true, record
+	case absent && !exists && k.named != 0 && !def.Source.OnMiss: // this asks for a claim, as findMissed does otherwise
+		remove.Mode = space.ModeInsert
+		v.op, v.complete = remove, true
 	case absent:
 		w.settle(v.key, k, v.watermark, true)
 	case !exists, k.foreign && found.Outside[v.key] && !later:

@@ -24,12 +24,13 @@ const (
 type obstacle uint8
 
 const (
-	noObstacle    obstacle = iota
-	obstacleHeld           // the key has a dead letter
-	obstacleClaim          // a claim hides the entry
-	obstaclePrune          // the row has no entry, and an operator is about to delete such rows
-	obstacleNoRow          // the table lacks the row
-	obstacleUnfit          // the row cannot be an entry
+	noObstacle     obstacle = iota
+	obstacleHeld            // the key has a dead letter
+	obstacleClaim           // a claim hides the entry
+	obstacleHidden          // a claim keeps the entry of a followed table from getting a row that differs
+	obstaclePrune           // the row has no entry, and an operator is about to delete such rows
+	obstacleNoRow           // the table lacks the row
+	obstacleUnfit           // the row cannot be an entry
 	obstacles
 )
 
@@ -157,7 +158,7 @@ func (w *waitingKeys) add(p space.PartitionID, key string, due space.Seq) *waiti
 func (w *waitingKeys) addSwept(p space.PartitionID, e *space.Entry) {
 	if w.policy.follows { // all changes are recorded
 		w.name(e.Key, false)
-		w.keys[string(e.Key)].inMemory = true
+		w.keys[string(e.Key)].inMemory, w.keys[string(e.Key)].hidden = true, e.Claimed
 	}
 	known := w.keys[string(e.Key)] != nil
 	k := w.add(p, string(e.Key), e.Version)

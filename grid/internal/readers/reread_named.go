@@ -107,11 +107,16 @@ func (x *rereader) readFollowed(ctx context.Context, keys [][]byte) ([]space.Ent
 		return nil, err
 	}
 	entries, count := make([]space.Entry, len(keys)), len(x.router.State().Table)
-	var partitions []space.PartitionID
 	for i, key := range keys {
 		if !missed[string(key)] {
 			entries[i], read = read[0], read[1:]
 		}
+	}
+	if err := x.readHidden(ctx, keys, entries); err != nil {
+		return nil, err
+	}
+	var partitions []space.PartitionID
+	for i, key := range keys {
 		if p := space.PartitionOf(key, count); entries[i].Version == 0 && !slices.Contains(partitions, p) {
 			partitions = append(partitions, p)
 		}
@@ -137,7 +142,7 @@ func (x *rereader) findMissed(ctx context.Context, keys [][]byte) (map[string]bo
 	var calls []*cluster.Call
 	x.withKeys(func(w *waitingKeys) {
 		for _, key := range keys {
-			if k := w.keys[string(key)]; k != nil && k.inMemory {
+			if k := w.keys[string(key)]; k != nil && k.inMemory && k.named == 0 {
 				continue
 			}
 			p := space.PartitionOf(key, len(w.at))
@@ -162,6 +167,9 @@ func (x *rereader) findMissed(ctx context.Context, keys [][]byte) (map[string]bo
 				return nil, err
 			}
 			missed[string(c.Ops[i].Key)] = err == nil
+			if errors.Is(err, space.ErrClaimed) {
+				x.withKeys(func(w *waitingKeys) { w.noteHidden(string(c.Ops[i].Key)) })
+			}
 		}
 	}
 	return missed, nil

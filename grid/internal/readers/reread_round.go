@@ -241,8 +241,7 @@ func (w *waitingKeys) conclude(v *verdict, r *space.Result, now time.Time) (agai
 	switch err := r.Err(); {
 	case w.keys[v.key] != v.waiting:
 	case errors.Is(err, space.ErrClaimed):
-		v.waiting.absent = false
-		w.block(v.key, obstacleClaim, now)
+		return w.concludeClaimed(v, now)
 	case errors.Is(err, space.ErrTooLarge):
 		w.block(v.key, obstacleUnfit, now)
 	case err != nil:

@@ -308,6 +308,9 @@ func (r *run) remove(ctx context.Context, db *database) error {
 		if err := r.Grid.CheckDelivered(ctx, r.reader.Name); err != nil {
 			return err
 		}
+		if err := r.restoreRejected(ctx, db); err != nil {
+			return err
+		}
 	}
 	if err := r.removeFromDatabase(ctx, db); err != nil {
 		return err
