@@ -10,6 +10,8 @@
 //
 // A seed also gives a [Constrained] schema, on which the grid must refuse exactly the transactions that the reference refuses.
 //
+// A third kind of schema, [Counted], has counters with bounds to which SQL adds too, and a model of what is rejected.
+//
 // This package is pure. The tests with the build tag proof run it against the program and a real server.
 //
 // A new setting is a field of [Settings] or [Table], which [Schema.Config] writes. A new fault or another writer is an [Event].

@@ -34,6 +34,11 @@ func connectors() []Suite {
 			parts: cutAll(quarters(1)),
 		},
 		{
+			Name: "counters", About: "100,000 sales on drawn counters and bounds, beside SQL's additions; none counts twice or is lost",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 10 * minute, Builds: binary,
+			steps: runs(proof(oracle, "CountersAddUp", uncached+"-oracle.schemas=80 -oracle.transactions=2500")),
+		},
+		{
 			Name: "tables-newest", About: "`tables` on PostgreSQL 18 from conda-forge, with other schemas",
 			Kind: Long, Needs: []Need{micromamba}, Cores: Computes, Usual: 30 * minute, Builds: binary,
 			steps: runs(sh(install), proof(oracle, "NeverDiffer", fullOracle+" -oracle.seed=201").env(newest)),
