@@ -34,7 +34,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
 	b = appendCounters(b, d.Source.counters)
-	return append(b, d.Extra...)
+	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -79,6 +79,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.KeyFields = value.names()
 		case fieldAliases:
 			d.Aliases = value.aliases()
+		case fieldNewRows:
+			d.Source.newRows = value.varint() != 0
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -95,6 +97,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.Source.newRows:
+		return levelNewRows
 	case !d.Source.counters.IsZero():
 		return levelCounters
 	case d.hasColumns():

@@ -48,12 +48,26 @@ func (p *Partition) setCommit(c *Command) {
 	}
 }
 
-// appendMark appends the mark of a change to its numbered fields.
+// appendMark appends the mark of a change to its numbered fields. A change with too many of those could not be decoded, so beside
+// thousands of bytes of defaults a note loses its request, and then all. Its jobs then get no verdict, and wait under an alarm.
 func (p *Partition) appendMark(extra []byte, at order.Place) []byte {
+	const restamped = 32 // a sink's merger gives the change another stamp
 	mark := p.commit
 	mark.Place = at
-	p.prep.marked = mark.AppendField(append(p.prep.marked[:0], extra...))
-	return p.prep.marked
+	for {
+		p.prep.marked = mark.AppendField(append(p.prep.marked[:0], extra...))
+		if mark.Place.Note == "" || len(p.prep.marked) <= MaxExtraBytes-restamped {
+			return p.prep.marked
+		}
+		switch short := mark.Place.Note.WithoutRequest(); {
+		case len(short) < len(mark.Place.Note):
+			mark.Place.Note = short
+		case mark.Place.History != "":
+			mark.Place.History = ""
+		default:
+			mark.Place.Note = ""
+		}
+	}
 }
 
 // placeEffects gives the entries of a prepared command the places of their writes. It reports whether the command has a
@@ -74,7 +88,7 @@ func (p *Partition) placeEffects(c *Command) (several bool) {
 		if x := p.prep.find(p.space(o.Space), o.Key); x != nil {
 			at := o.Place
 			if c.Independent {
-				at = order.Place{Txn: uint32(start), Write: uint32(i + 1), Absent: at.Absent}
+				at = order.Place{Txn: uint32(start), Write: uint32(i + 1), Absent: at.Absent, Note: at.Note}
 			}
 			writes = append(writes, placedWrite{effect: x, txn: x.addPlace(o, at)})
 		}

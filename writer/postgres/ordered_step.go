@@ -41,6 +41,8 @@ type step struct {
 	neverWritten, unmapped bool
 	// onlyAdds says of a stepUpdate that it changes counters, and no other column.
 	onlyAdds bool
+	// confirms says that jobs wait for the step's transaction, so it must find its row even if it changes no field.
+	confirms bool
 }
 
 func (s *step) id() entryID { return entryID{place{s.partition, s.change.Space}, string(s.change.Key)} }
@@ -118,7 +120,7 @@ func (s *step) classify(refusals map[datapump.LetterID]string) bool {
 	case c.Op == space.Removed:
 		s.kind = stepDelete
 	case c.Op == space.Written:
-		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra)
+		s.kind, s.ifAbsent = stepCreate, l.existing.ofReader && order.IsInsert(c.Extra) || l.existing.mapping.newRows
 		s.defaulted = defaultedBy(c)
 	case c.Before == nil:
 		s.kind = stepUpsert
@@ -140,7 +142,7 @@ func fold(steps []step, next step, ofReader bool) []step {
 		return append(steps, next)
 	}
 	last := &steps[len(steps)-1]
-	switch {
+	switch next.confirms = next.confirms || last.confirms; {
 	case next.kind == stepCreated && (next.change.Kind.IsStructure() || last.change.Kind.IsStructure()):
 		return append(steps, next) // each change of a structure builds on the one before
 	case next.deletes() && steps[0].kind == stepDelete:

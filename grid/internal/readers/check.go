@@ -69,6 +69,9 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < private.Space.LevelCounters() && slices.ContainsFunc(db.tables, func(t source.Table) bool { return !t.Counters.IsZero() }) {
 		return nil, invalid(fmt.Errorf("counters need level %d, and the grid is at %d (spacegrid upgrade finish)", private.Space.LevelCounters(), level))
 	}
+	if err := m.checkPartLevel(db.tables, &old); err != nil {
+		return nil, invalid(err)
+	}
 	config, described, err := db.Check(ctx)
 	if err == nil {
 		err = errors.Join(m.checkSpaces(ctx, db.tables, old.Number), m.checkFit(ctx, db.tables, described), m.checkOwned(ctx, db, q.Reader))
@@ -87,6 +90,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		}
 		private.Space.SetCounters(&def.Source, t.Counters)
 		declared.FitDefinition(&def)
+		markNewRows(&def, &t)
 		if err := def.Validate(); err != nil {
 			return nil, err
 		}
@@ -159,7 +163,7 @@ func (m *Manager) checkFit(ctx context.Context, tables []source.Table, described
 	for i, t := range tables {
 		d := &described[i]
 		size := d.Bytes + d.Rows*int64(entryOverhead+indexOverhead*len(d.Indexes))
-		if def, exists := m.router.State().Space(t.Space); t.OnMiss || exists && filled(m.router.State(), def) { // the latter is in memory already
+		if def, exists := m.router.State().Space(t.Space); !t.Scanned() || exists && filled(m.router.State(), def) { // the latter is in memory already
 			continue
 		}
 		if total += size; size > largest {

@@ -73,6 +73,7 @@ func (r *run) loop(ctx context.Context) error {
 	if !r.pause.paused {
 		probing.Go(func() { r.followLimits(ctx) })
 		probing.Go(func() { r.refillIDs(ctx) })
+		probing.Go(func() { r.unloadStored(ctx) })
 	}
 	for pause, logged := minRetry, ""; ; pause = min(2*pause, maxRetry) {
 		began := time.Now()
@@ -309,6 +310,9 @@ func (r *run) remove(ctx context.Context, db *database) error {
 			return err
 		}
 		if err := r.restoreRejected(ctx, db); err != nil {
+			return err
+		}
+		if _, err := r.owned.outbox.finishVerdicts(ctx, db); err != nil {
 			return err
 		}
 	}

@@ -16,6 +16,9 @@ type readerSettings struct {
 }
 
 type readerTable struct {
+	Omit    []string `json:"omit,omitempty"`
+	KeepFor string   `json:"keep_for,omitempty"`
+
 	Table       string         `json:"table"`
 	Space       string         `json:"space"`
 	Owner       source.Owner   `json:"owner"`
@@ -56,8 +59,15 @@ func (b *bound) inReader() readerTable {
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
 		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve,
 	}
+	t.Omit = b.Omitted
 	if b.OnMiss {
 		t.Load = "on-miss"
+	}
+	if b.NewRowsOnly {
+		t.Load = "new-rows"
+	}
+	if b.KeepFor != 0 {
+		t.KeepFor = b.KeepFor.String()
 	}
 	if b.Lease != 0 {
 		t.Lease = b.Lease.String()

@@ -2,12 +2,12 @@ package jsonroute
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
+	"github.com/spacegrid/spacegrid/internal/entry/rejected"
 	"github.com/spacegrid/spacegrid/internal/entry/schema"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
@@ -19,19 +19,9 @@ const anyCode = ""
 
 // The codes of refusals that the grid adds to those of a method, and that a waiting room's tickets do.
 var (
-	methodCodes = []string{"id-reused", "undone"}
+	methodCodes = []string{"id-reused", rejected.CodeUndone}
 	ticketCodes = []string{"ticket-spent", "ticket-invalid"}
 )
-
-// OutcomeCode returns the code with which a route answers an error such as grid.ErrDuplicate, or "" if it has none.
-func OutcomeCode(err error) string {
-	for _, o := range outcomes {
-		if errors.Is(err, o.err) {
-			return o.code
-		}
-	}
-	return ""
-}
 
 // Describe returns the route for an OpenAPI document. guarded says that a waiting room is before it.
 func (rt *Route) Describe(guarded bool) catalog.Route {
