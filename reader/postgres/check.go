@@ -87,6 +87,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		p.add(t.checkOmitted(db.previous))
 		p.add(t.checkIndexes())
 		p.add(t.checkSQLColumns())
+		p.add(db.checkCounters(ctx, t))
 		d.Notes, err = surveys[i].notes, surveys[i].notesErr
 		p.add(err)
 		if warning := t.codec.Undeclared(); warning != "" {
