@@ -19,7 +19,7 @@ func TestKeepMarksAgeVersions(t *testing.T) {
 	for second := range space.Seq(400) {
 		now := start.Add(time.Duration(second) * time.Second)
 		due := k.due(now, keepFor)
-		if (due != nil) != (second >= 80) || due != nil && (due[0] > second-80 || due[0]+90 <= second || due[1] != 0) {
+		if (len(due) == 2) != (second >= 80) || len(due) == 2 && (due[0] > second-80 || due[0]+90 <= second || due[1] != 0) {
 			t.Fatalf("at second %d, %v are due", second, due)
 		}
 		k.add(map[space.PartitionID]space.Position{0: {History: histories[0], Seq: second}, 1: {History: space.History{9}, Seq: second}}, now, keepFor)

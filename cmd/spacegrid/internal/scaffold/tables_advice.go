@@ -32,13 +32,13 @@ func (app *Tables) omitSecrets(t *table) {
 		switch c := &t.Columns[i]; {
 		case !looksSecret(c):
 		case slices.Contains(t.Key, c.Name):
-			app.advise(t, "Column %s of table %s looks like a secret, and is loaded because it is in the key. Leave the table out unless you need it.", c.Name, t.Name)
+			app.advisef(t, "Column %s of table %s looks like a secret, and is loaded because it is in the key. Leave the table out unless you need it.", c.Name, t.Name)
 		case c.Required && app.owner != source.OwnerDatabase:
-			app.advise(t, "Column %s of table %s looks like a secret, and is loaded because inserts need it. "+
+			app.advisef(t, "Column %s of table %s looks like a secret, and is loaded because inserts need it. "+
 				"If the grid only reads the table, declare it as DatabaseOwns, remove the field, and list the column in Omit.", c.Name, t.Name)
 		default:
 			t.Omit = append(t.Omit, c.Name)
-			app.advise(t, "Column %s of table %s looks like a secret, so Omit keeps it out of the grid.", c.Name, t.Name)
+			app.advisef(t, "Column %s of table %s looks like a secret, so Omit keeps it out of the grid.", c.Name, t.Name)
 		}
 	}
 }
@@ -52,11 +52,11 @@ func (app *Tables) adviseOnSize(t *table) {
 	if app.owner != source.OwnerDatabase {
 		advice = "set NewRowsOnly and KeepFor if you need only the rows that the grid inserts, or else Where,"
 	}
-	app.advise(t, "Table %s has about %d rows, which would all be loaded. To save memory, %s in its TableOptions.", t.Name, t.Rows, advice)
+	app.advisef(t, "Table %s has about %d rows, which would all be loaded. To save memory, %s in its TableOptions.", t.Name, t.Rows, advice)
 }
 
-// advise tells the user something, now and in the comment of the table's struct.
-func (app *Tables) advise(t *table, format string, args ...any) {
+// advisef tells the user something, now and in the comment of the table's struct.
+func (app *Tables) advisef(t *table, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	app.Advice, t.Notes = append(app.Advice, text), append(t.Notes, text)
 }
