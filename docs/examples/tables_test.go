@@ -3,6 +3,7 @@ package examples
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/shopspring/decimal"
 
@@ -10,6 +11,31 @@ import (
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
+
+// Without a database, a table of which only a part is loaded is an ordinary space too.
+func TestPartOfATableWithoutADatabase(t *testing.T) {
+	type User struct {
+		ID int64 `grid:"id,key"`
+	}
+	type Order struct {
+		ID   int64 `grid:"id,key,auto"`
+		User int64 `grid:"user_id,references=users"`
+	}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, u := t.Context(), processingunit.New("sales")
+		users := processingunit.TableWith[User](u, "users", processingunit.DatabaseOwns, processingunit.TableOptions{Omit: []string{"password"}})
+		orders := processingunit.TableWith[Order](u, "orders", processingunit.GridOwns, processingunit.TableOptions{
+			NewRowsOnly: true, KeepFor: 24 * time.Hour,
+		})
+		c.Deploy(func() *processingunit.Unit { return u })
+		if _, err := users.Write(ctx, User{ID: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := orders.Insert(ctx, &Order{User: 1}); err != nil {
+			t.Error(err)
+		}
+	})
+}
 
 // Without a database, a table has the constraints that its tags declare.
 func TestTableWithoutADatabase(t *testing.T) {
