@@ -157,7 +157,7 @@ func TestHistoryRespectsRights(t *testing.T) {
 		token := accesstest.Add(t, member, name, rules)
 		client, err := grid.DialWith(s.bounded(), grid.Login{CAFile: ca, Token: token}.Dial, member.Node().Addr())
 		s.must(err)
-		defer client.Close()
+		t.Cleanup(func() { _ = client.Close() })
 		who, err := member.Gate().Login(s.bounded(), name, token, access.Origin{Door: "http"})
 		s.must(err)
 		for g, ctx := range map[*grid.Grid]context.Context{client: s.bounded(), member: access.With(s.bounded(), who)} {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -115,22 +116,28 @@ func (b *outbox) replicatedWatermarks(ctx context.Context, verdicts []source.Ver
 	for i := range members {
 		q.Partitions = slices.DeleteFunc(q.Partitions, func(p space.PartitionID) bool { return all[p] != 0 })
 		if len(q.Partitions) > 0 && members[i].State != cluster.Lost && members[i].ID != b.Node.Name() {
-			b.askWatermarks(ctx, members[i].ID, &q, &all)
+			maps.Copy(all, b.askWatermarks(ctx, members[i].ID, &q))
 		}
 	}
 	return all
 }
 
-// askWatermarks adds a member's answer to a map, if it gives one.
-func (b *outbox) askWatermarks(ctx context.Context, member cluster.MemberID, q *Request, into *map[space.PartitionID]space.Seq) {
+// askWatermarks returns a member's answer, or nil if it gives none.
+func (b *outbox) askWatermarks(ctx context.Context, member cluster.MemberID, q *Request) (watermarks map[space.PartitionID]space.Seq) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	request, _ := json.Marshal(q) // it has only numbers and texts
-	if svc, err := b.router.Member(ctx, member); err == nil {
-		if answer, err := svc.Operate(ctx, request); err == nil {
-			_ = json.Unmarshal(answer, into) // the next member is asked for what is missing
-		}
+	request, err := json.Marshal(q)
+	if err != nil {
+		return nil
 	}
+	svc, err := b.router.Member(ctx, member)
+	if err != nil {
+		return nil
+	}
+	if answer, err := svc.Operate(ctx, request); err != nil || json.Unmarshal(answer, &watermarks) != nil {
+		return nil
+	}
+	return watermarks
 }
 
 // watermarks answers DoWatermarks.

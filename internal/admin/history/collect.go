@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -135,7 +136,7 @@ func (c *collector) transactions() (ids []string) {
 			continue
 		}
 		if len(ids) == maxTransactions {
-			c.end("Only the last %d transactions are shown with their other writes.", maxTransactions)
+			c.endf("Only the last %d transactions are shown with their other writes.", maxTransactions)
 			break
 		}
 		ids = append(ids, change.Transaction)
@@ -168,10 +169,10 @@ func (c *collector) search(ctx context.Context, q changescan.Query) (selected []
 	}
 	if len(q.Partitions) > 0 {
 		c.incomplete = true
-		c.end("The changes of %d partitions are missing, because their leaders have not answered: %v.", len(q.Partitions), cmp.Or(failure, errors.New("none is elected")))
+		c.endf("The changes of %d partitions are missing, because their leaders have not answered: %v.", len(q.Partitions), cmp.Or(failure, errors.New("none is elected")))
 	}
 	if first := c.own == nil && len(q.Transactions) == 0; first && !since.IsZero() {
-		c.end("The changelog begins at %s. Earlier calls and changes are not known.", since.UTC().Format(time.RFC3339))
+		c.endf("The changelog begins at %s. Earlier calls and changes are not known.", since.UTC().Format(time.RFC3339))
 	}
 	sortChanges(selected)
 	return selected, nil
@@ -199,14 +200,14 @@ func (c *collector) partitionsOf(q *changescan.Query) (partitions []space.Partit
 // take adds the answer for a partition to the facts, and returns its changes.
 func (c *collector) take(found *changescan.Found) []changescan.Change {
 	if c.watermarks[found.Partition] = found.Watermarks; found.Skipped > 0 {
-		c.end("Only the last %d changes of a partition are shown.", changescan.MaxChanges)
+		c.endf("Only the last %d changes of a partition are shown.", changescan.MaxChanges)
 	}
 	for i := range found.Changes {
 		change := &found.Changes[i]
 		change.Awaiting = slices.DeleteFunc(change.Awaiting, func(k changescan.Key) bool { return c.spaces[k.Space] == nil })
 		if c.spaces[change.Space] == nil {
 			change.Withhold()
-			c.end(withheldEnd)
+			c.endf(withheldEnd)
 		}
 		if !slices.ContainsFunc(c.changes, func(known changescan.Change) bool {
 			return known.Partition == change.Partition && known.Seq == change.Seq
@@ -243,7 +244,7 @@ func (c *collector) followJobs(ctx context.Context) error {
 		switch {
 		case hasKey(keys, key):
 		case len(keys) == maxJobs:
-			c.end("Only %d jobs and timers are shown.", maxJobs)
+			c.endf("Only %d jobs and timers are shown.", maxJobs)
 		default:
 			keys = append(keys, key)
 		}
@@ -265,7 +266,7 @@ func (c *collector) followJobs(ctx context.Context) error {
 	followed := keys[:linked]
 	if len(keys) > linked && len(c.own) > 0 && len(c.transactions()) == 0 {
 		followed = keys
-		c.end("Timers and jobs are matched by their keys, because only a transaction that writes a table is known as one.")
+		c.endf("Timers and jobs are matched by their keys, because only a transaction that writes a table is known as one.")
 	}
 	if len(followed) > 0 {
 		if _, err := c.search(ctx, changescan.Query{Keys: followed}); err != nil {
@@ -289,9 +290,9 @@ func (c *collector) findJob(ctx context.Context, key changescan.Key, onlySameKey
 	}
 	switch {
 	case errors.Is(err, grid.ErrDenied):
-		c.end(withheldEnd)
+		c.endf(withheldEnd)
 	case err != nil:
-		c.end("The jobs of queue %s are missing: %v.", name, err)
+		c.endf("The jobs of queue %s are missing: %v.", name, err)
 	default:
 		for i := range l.Jobs {
 			c.jobs = append(c.jobs, foundJob{l.Jobs[i], name, key.Key, onlySameKey})
@@ -327,7 +328,7 @@ func (c *collector) askDatabase(ctx context.Context, reader *cluster.Reader) {
 	}
 	if err != nil {
 		c.incomplete = true
-		c.end("The rows, rejections or dead letters of reader %s are missing: %v.", reader.Name, err)
+		c.endf("The rows, rejections or dead letters of reader %s are missing: %v.", reader.Name, err)
 	}
 	c.rows = append(c.rows, traced.Rows...)
 	for _, r := range traced.Rejections {
@@ -336,7 +337,7 @@ func (c *collector) askDatabase(ctx context.Context, reader *cluster.Reader) {
 		}
 	}
 	if len(traced.Rejections) == source.MaxTracedRejections {
-		c.end("Only the last %d rejections are shown.", source.MaxTracedRejections)
+		c.endf("Only the last %d rejections are shown.", source.MaxTracedRejections)
 	}
 }
 
@@ -364,7 +365,7 @@ func (c *collector) findLetters(ctx context.Context, sink string) error {
 			return err
 		}
 		for _, l := range page {
-			if l.Space == c.definition(c.entry.Space).Name && string(l.Key) == string(c.entry.Key) || slices.ContainsFunc(c.changes, func(change changescan.Change) bool {
+			if l.Space == c.definition(c.entry.Space).Name && bytes.Equal(l.Key, c.entry.Key) || slices.ContainsFunc(c.changes, func(change changescan.Change) bool {
 				return !change.Withheld() && l.DeadLetterID == grid.DeadLetterID{Partition: change.Partition, Seq: change.Seq}
 			}) {
 				c.letters = append(c.letters, l)
@@ -372,6 +373,6 @@ func (c *collector) findLetters(ctx context.Context, sink string) error {
 		}
 		after, seen = page[len(page)-1].DeadLetterID, seen+len(page)
 	}
-	c.end("Only the first %d dead letters of sink %s were searched.", maxLetters, sink)
+	c.endf("Only the first %d dead letters of sink %s were searched.", maxLetters, sink)
 	return nil
 }

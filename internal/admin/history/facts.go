@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -40,7 +41,7 @@ type foundJob struct {
 	sameKey bool
 }
 
-func (f *facts) end(format string, args ...any) {
+func (f *facts) endf(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(f.ends, text) {
 		f.ends = append(f.ends, text)
 	}
@@ -81,7 +82,7 @@ func (f *facts) subjectRows() (keys []changescan.Key) {
 	return keys
 }
 
-func sameKey(a, b changescan.Key) bool { return a.Space == b.Space && string(a.Key) == string(b.Key) }
+func sameKey(a, b changescan.Key) bool { return a.Space == b.Space && bytes.Equal(a.Key, b.Key) }
 
 func hasKey(keys []changescan.Key, key changescan.Key) bool {
 	return slices.ContainsFunc(keys, func(k changescan.Key) bool { return sameKey(k, key) })

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -56,7 +57,7 @@ func (f *facts) rejectionOf(transaction []changescan.Change) *source.TracedRejec
 func (f *facts) letterOf(transaction []changescan.Change) (found *grid.DeadLetter) {
 	for i := range f.letters {
 		l := &f.letters[i]
-		holds := l.Space == f.definition(f.entry.Space).Name && string(l.Key) == string(f.entry.Key) ||
+		holds := l.Space == f.definition(f.entry.Space).Name && bytes.Equal(l.Key, f.entry.Key) ||
 			slices.ContainsFunc(transaction, func(c changescan.Change) bool { return c.Partition == l.Partition && c.Seq == l.Seq })
 		if holds && (found == nil || found.Parked && !l.Parked) {
 			found = l

@@ -21,10 +21,10 @@ func (f *facts) tell() *Story {
 		s.Jobs = append(s.Jobs, f.jobs[i].tell())
 	}
 	if len(f.rejections) > 0 || !slices.ContainsFunc(f.changes, func(c changescan.Change) bool { return c.Call != nil }) && f.hasShared() {
-		f.end("The database keeps its trace of rejections for a week.")
+		f.endf("The database keeps its trace of rejections for a week.")
 	}
 	if !slices.ContainsFunc(f.changes, func(c changescan.Change) bool { return c.Call != nil }) {
-		f.end("A call and its request id are recorded only if it writes to a reader with a shared table. One that fails writes nothing: see spacegrid events.")
+		f.endf("A call and its request id are recorded only if it writes to a reader with a shared table. One that fails writes nothing: see spacegrid events.")
 	}
 	s.Ends = append([]string{}, f.ends...)
 	return s

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// MaxChanges limits the changes that are returned for a partition, and MaxCriteria the keys and the transactions of a Query.
-	MaxChanges  = 200
+	// MaxChanges limits the changes that are returned for a partition.
+	MaxChanges = 200
+	// MaxCriteria limits the keys of a Query, and its transactions.
 	MaxCriteria = 1024
 	// maxScanned limits the changes that are read. The backlog of a sink can make a changelog much longer than ten minutes.
 	maxScanned = 2 << 20

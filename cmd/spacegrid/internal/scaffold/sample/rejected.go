@@ -29,7 +29,7 @@ func handleRejections(u *processingunit.Unit) {
 // you write through tx commits exactly once. In a test, PauseTables and Reject of gridtest.Cluster cause a rejection.
 func rejected(ctx context.Context, _ *grid.Tx, r processingunit.Rejection) error {
 	for _, w := range r.Writes {
-		slog.WarnContext(ctx, "a write was undone", "table", w.Space, "key", string(w.Key), "method", r.Method, "reason", r.Reason)
+		slog.Default().WarnContext(ctx, "a write was undone", "table", w.Space, "key", string(w.Key), "method", r.Method, "reason", r.Reason)
 	}
 	return nil
 }
