@@ -142,6 +142,23 @@ func TestHistoryOfAnOwnedOrder(t *testing.T) {
 	s.wantStory("4", history.Waiting, "written t 4", "now payments 4 waiting", "of reader t are missing")
 }
 
+// In a table for new rows only, a payment waits as in any other, and an order that is not in memory is stored.
+func TestHistoryOfAnOrderThatHasLeftMemory(t *testing.T) {
+	t.Parallel()
+	s := &till{owned: onSingle(t, tillSchema+"; INSERT INTO t VALUES (1, 1)", tablesOfTill("grid, load: new-rows, keep_for: 1s"))}
+	s.must(s.unit(false).Deploy(s.bounded(), s.g))
+	s.order(tillRequest{ID: 2})
+	s.deliver()
+	s.want("2", "")
+	s.eventually("the end of the entry", func() bool {
+		story, err := history.OfEntry(s.bounded(), s.g, "t", []byte("2"))
+		return err == nil && strings.Contains(storyText(story), "left memory t 2")
+	})
+	s.wantStory("1", history.Stored)
+	s.wantStory("2", history.Stored, "written t 2", "!no such row")
+	s.remove()
+}
+
 // A story takes the right operate, and has nothing of the spaces that the user may not read, for a client and for the user of a port.
 func TestHistoryRespectsRights(t *testing.T) {
 	t.Parallel()

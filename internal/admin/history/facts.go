@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/changescan"
 )
 
@@ -86,6 +87,11 @@ func sameKey(a, b changescan.Key) bool { return a.Space == b.Space && bytes.Equa
 
 func hasKey(keys []changescan.Key, key changescan.Key) bool {
 	return slices.ContainsFunc(keys, func(k changescan.Key) bool { return sameKey(k, key) })
+}
+
+// holdsSomeRows reports whether a row of a space's table need not have an entry.
+func holdsSomeRows(def *space.Definition) bool {
+	return def.Source.OnMiss || private.Space.NewRowsOnly(&def.Source)
 }
 
 func isQueue(def *space.Definition) bool { return def.MaxAttempts > 0 }

@@ -72,7 +72,7 @@ func (f *facts) compareRows(last []changescan.Change) (State, string) {
 		name, def := fmt.Sprintf("%s %q", row.Space, keyText(row.Key)), f.named(row.Space)
 		partition := def.PartitionOf(row.Key, f.partitions)
 		watermark, known := f.watermarks[partition][def.Source.Reader]
-		agrees := len(row.Differs) == 0 && (row.HasRow == (row.Version != 0) || row.HasRow && def.Source.OnMiss)
+		agrees := len(row.Differs) == 0 && (row.HasRow == (row.Version != 0) || row.HasRow && holdsSomeRows(def))
 		switch {
 		case agrees:
 		case known && row.Version > uint64(watermark) && f.entry.Space == 0: // a later transaction has written it

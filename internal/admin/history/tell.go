@@ -141,6 +141,8 @@ func describe(c *changescan.Change, def *space.Definition, before jobState) (wha
 		return describeTimer(c, before)
 	case isQueue(def):
 		return describeJob(c, before)
+	case holdsSomeRows(def) && !c.ForTable && c.Op == space.Removed:
+		return "left memory", ""
 	case def.Source.Number != 0 && !c.ForTable && c.Op == space.Removed && c.Cause != space.Expired && c.Cause != space.Evicted:
 		return "removed by the reader", "the table has no such row"
 	case def.Source.Number != 0 && !c.ForTable && (c.Op == space.Written || c.Op == space.Updated):
