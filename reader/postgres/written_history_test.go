@@ -197,3 +197,28 @@ func TestHistoryRespectsRights(t *testing.T) {
 	}
 	s.remove()
 }
+
+// Another member does not know the user of a port, whose story still has nothing of the spaces that they may not read.
+func TestHistoryWithholdsWhatOtherMembersFind(t *testing.T) {
+	t.Parallel()
+	dsn, certs := postgres.Shared.Server(t).NewDatabase(t), t.TempDir()
+	c := gridtest.New(t, 2, configureOwned, func(c *grid.Config) {
+		c.Groups, c.Copies, c.Security = 2, 1, &grid.Security{Certs: certs, NewAuthority: true}
+	})
+	s := &till{owned: newWritten(t, c.Member(0), dsn, tillSchema, tablesOfTill("shared"))}
+	c.Deploy(func() *processingunit.Unit { return s.unit(false) })
+	s.order(tillRequest{ID: 1, Stock: true})
+	s.converge()
+	token := accesstest.Add(t, s.g, "support", "operate read:t")
+	for member := range 2 {
+		g := c.Member(member)
+		var who *access.Who
+		s.eventually("the login", func() bool {
+			var err error
+			who, err = g.Gate().Login(s.bounded(), "support", token, access.Origin{Door: "http"})
+			return err == nil
+		})
+		s.wantStoryFor(access.With(s.bounded(), who), g, "1", history.Stored, "written t 1", "may not read", "!stock 1", "!payments")
+	}
+	s.remove()
+}
