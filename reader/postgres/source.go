@@ -76,7 +76,7 @@ func listTables(text string) ([]source.Table, error) {
 		tables[i].Where = t.Where
 		tables[i].Omits, tables[i].NewRowsOnly, tables[i].KeepFor = len(t.Omit) > 0, t.newRowsOnly(), t.KeepFor
 		if t.shared() {
-			tables[i].Owner, tables[i].Shared = source.OwnerGrid, true
+			tables[i].Owner, tables[i].Shared, tables[i].Counters = source.OwnerGrid, true, t.counters
 		}
 	}
 	return tables, nil

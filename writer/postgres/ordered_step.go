@@ -39,6 +39,8 @@ type step struct {
 	intermediate bool
 	// neverWritten says of a stepDelete that the insert of its entry was refused, and unmapped that a field has no column.
 	neverWritten, unmapped bool
+	// onlyAdds says of a stepUpdate that it changes counters, and no other column.
+	onlyAdds bool
 	// confirms says that jobs wait for the step's transaction, so it must find its row even if it changes no field.
 	confirms bool
 }

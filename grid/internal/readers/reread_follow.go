@@ -27,6 +27,8 @@ type followedKey struct {
 	named uint64
 	// inMemory says that the entry is known to exist, so that reading it loads nothing.
 	inMemory bool
+	// hidden says that a claim has hidden the entry, so it is read as a job.
+	hidden bool
 	// restored is the change by which the entry has last got its row back after a rejection.
 	restored space.Seq
 }
@@ -53,6 +55,7 @@ func (w *waitingKeys) name(key []byte, foreign bool) {
 	if k.owed = k.owed || !known; foreign {
 		w.namings++
 		k.foreign, k.named, k.retryAt = true, w.namings, time.Time{}
+		k.early = k.early || w.counters != nil
 	}
 }
 
@@ -67,7 +70,7 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		loads = false
 	}
 	w.skipped = w.skipped || absent && k.inMemory && !later // a claim may hide it
-	if record.Rejected && record.Seq <= k.restored {
+	if record.Rejected && record.Seq <= k.restored && k.restored <= v.watermark {
 		w.obsolete[v.key] = record
 	}
 	put := space.Op{Code: space.OpPutRow, Space: def.ID, Target: def.Source.Number, Kind: space.KindFields, Key: e.Key, Value: row.Value}
@@ -86,6 +89,11 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		if exists && bytes.Equal(e.Value, row.Value) {
 			v.op.Match = e.Version
 		}
+		if absent { // it fails if a claim hides the entry
+			v.op.Mode = space.ModeInsert
+		} else if v.op.Code == space.OpPutRow {
+			w.refineRestore(def, v, e, found)
+		}
 	case later && (absent || !exists):
 		w.settle(v.key, k, v.watermark, false)
 	case loads && k.foreign && w.pruning: // the sink may have missed the delete of its entry
@@ -95,6 +103,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		v.op, v.complete = put, true
 	case absent && (k.migrating || record.Seq != 0):
 		v.op, v.probe, v.record = private.Space.PatchOp(def, e, nil), true, record
+	case absent && !exists && k.named != 0 && !def.Source.OnMiss: // this asks for a claim, as findMissed does otherwise
+		remove.Mode = space.ModeInsert
+		v.op, v.complete = remove, true
 	case absent:
 		w.settle(v.key, k, v.watermark, true)
 	case !exists, k.foreign && found.Outside[v.key] && !later:
@@ -111,11 +122,21 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	return true
 }
 
+// refineRestore makes the restore of an entry keep the pending additions to its counters, which the sink will accept. It also
+// has it end the lease of the rejected write.
+func (w *waitingKeys) refineRestore(def *space.Definition, v *verdict, e *space.Entry, found *source.Reread) {
+	if corrections, _ := w.correct(v, e, found); corrections != nil {
+		v.op, v.corrects = private.Space.RestoreOp(def, e, corrections, v.op.Value), true
+		return
+	}
+	private.Space.UndoLease(def, &v.op)
+}
+
 // concludeRestore records that an entry has got its row back. The key is read once more when the sink has passed that change.
 func (w *waitingKeys) concludeRestore(v *verdict) {
 	k := v.waiting
 	w.obstruct(k, noObstacle)
-	k.restored, k.due, k.owed = v.applied, v.applied, false
+	k.restored, k.due, k.owed, k.early = v.applied, v.applied, false, k.named > w.reading && w.counters != nil
 	w.rejections++
 }
 
