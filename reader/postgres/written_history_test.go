@@ -142,6 +142,23 @@ func TestHistoryOfAnOwnedOrder(t *testing.T) {
 	s.wantStory("4", history.Waiting, "written t 4", "now payments 4 waiting", "of reader t are missing")
 }
 
+// In a table for new rows only, a payment waits as in any other, and an order that is not in memory is stored.
+func TestHistoryOfAnOrderThatHasLeftMemory(t *testing.T) {
+	t.Parallel()
+	s := &till{owned: onSingle(t, tillSchema+"; INSERT INTO t VALUES (1, 1)", tablesOfTill("grid, load: new-rows, keep_for: 1s"))}
+	s.must(s.unit(false).Deploy(s.bounded(), s.g))
+	s.order(tillRequest{ID: 2})
+	s.deliver()
+	s.want("2", "")
+	s.eventually("the end of the entry", func() bool {
+		story, err := history.OfEntry(s.bounded(), s.g, "t", []byte("2"))
+		return err == nil && strings.Contains(storyText(story), "left memory t 2")
+	})
+	s.wantStory("1", history.Stored)
+	s.wantStory("2", history.Stored, "written t 2", "!no such row")
+	s.remove()
+}
+
 // A story takes the right operate, and has nothing of the spaces that the user may not read, for a client and for the user of a port.
 func TestHistoryRespectsRights(t *testing.T) {
 	t.Parallel()
@@ -157,7 +174,7 @@ func TestHistoryRespectsRights(t *testing.T) {
 		token := accesstest.Add(t, member, name, rules)
 		client, err := grid.DialWith(s.bounded(), grid.Login{CAFile: ca, Token: token}.Dial, member.Node().Addr())
 		s.must(err)
-		defer client.Close()
+		t.Cleanup(func() { _ = client.Close() })
 		who, err := member.Gate().Login(s.bounded(), name, token, access.Origin{Door: "http"})
 		s.must(err)
 		for g, ctx := range map[*grid.Grid]context.Context{client: s.bounded(), member: access.With(s.bounded(), who)} {
@@ -177,6 +194,31 @@ func TestHistoryRespectsRights(t *testing.T) {
 				s.wantStoryFor(ctx, g, "1/101/false", history.Rejected, "updated stock 1", "payments 1", "may not read", "!written t 1", "!rejected t 1")
 			}
 		}
+	}
+	s.remove()
+}
+
+// Another member does not know the user of a port, whose story still has nothing of the spaces that they may not read.
+func TestHistoryWithholdsWhatOtherMembersFind(t *testing.T) {
+	t.Parallel()
+	dsn, certs := postgres.Shared.Server(t).NewDatabase(t), t.TempDir()
+	c := gridtest.New(t, 2, configureOwned, func(c *grid.Config) {
+		c.Groups, c.Copies, c.Security = 2, 1, &grid.Security{Certs: certs, NewAuthority: true}
+	})
+	s := &till{owned: newWritten(t, c.Member(0), dsn, tillSchema, tablesOfTill("shared"))}
+	c.Deploy(func() *processingunit.Unit { return s.unit(false) })
+	s.order(tillRequest{ID: 1, Stock: true})
+	s.converge()
+	token := accesstest.Add(t, s.g, "support", "operate read:t")
+	for member := range 2 {
+		g := c.Member(member)
+		var who *access.Who
+		s.eventually("the login", func() bool {
+			var err error
+			who, err = g.Gate().Login(s.bounded(), "support", token, access.Origin{Door: "http"})
+			return err == nil
+		})
+		s.wantStoryFor(access.With(s.bounded(), who), g, "1", history.Stored, "written t 1", "may not read", "!stock 1", "!payments")
 	}
 	s.remove()
 }

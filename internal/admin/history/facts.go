@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/admin/jobs"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/service/changescan"
 )
 
@@ -40,7 +42,7 @@ type foundJob struct {
 	sameKey bool
 }
 
-func (f *facts) end(format string, args ...any) {
+func (f *facts) endf(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(f.ends, text) {
 		f.ends = append(f.ends, text)
 	}
@@ -81,10 +83,15 @@ func (f *facts) subjectRows() (keys []changescan.Key) {
 	return keys
 }
 
-func sameKey(a, b changescan.Key) bool { return a.Space == b.Space && string(a.Key) == string(b.Key) }
+func sameKey(a, b changescan.Key) bool { return a.Space == b.Space && bytes.Equal(a.Key, b.Key) }
 
 func hasKey(keys []changescan.Key, key changescan.Key) bool {
 	return slices.ContainsFunc(keys, func(k changescan.Key) bool { return sameKey(k, key) })
+}
+
+// holdsSomeRows reports whether a row of a space's table need not have an entry.
+func holdsSomeRows(def *space.Definition) bool {
+	return def.Source.OnMiss || private.Space.NewRowsOnly(&def.Source)
 }
 
 func isQueue(def *space.Definition) bool { return def.MaxAttempts > 0 }
