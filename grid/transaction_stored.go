@@ -99,7 +99,7 @@ func (v txSpaceCore) writeAfterStored(job any) error {
 
 // Touch writes the entry under a key unchanged, with its lease, or returns ErrNotFound. A job of [Tx.WriteAfterStored] then
 // also waits for that entry's earlier writes, and runs only if the table has its row. In a shared table, SQL must not have
-// changed the row either.
+// changed the row either. It does not cover additions to counters, and has no effect on an entry that the transaction adds to.
 func (tx *Tx) Touch(spaceName string, key []byte) error {
 	e, err := tx.read(spaceName, key, false)
 	if err != nil {

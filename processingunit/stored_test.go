@@ -126,3 +126,40 @@ func TestGridtestRejectsATransaction(t *testing.T) {
 		}
 	})
 }
+
+// A rejection spares the other additions to a counter, and the updates that follow an addition.
+func TestGridtestRejectsAnAddition(t *testing.T) {
+	type floor struct {
+		ID    int    `grid:"id,key"`
+		Taken int    `grid:"taken"`
+		Note  string `grid:"note"`
+	}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("hotel")
+			processingunit.TableWith[floor](u, "floors", processingunit.Shared, processingunit.TableOptions{Counters: []string{"taken"}})
+			return u
+		})
+		ctx, g := t.Context(), c.Member(0)
+		floors := must(grid.OpenSpace[floor](ctx, g, "floors"))
+		must(floors.Write(ctx, floor{1, 100, "new"}))
+		c.PauseTables()
+		for _, parts := range [][]grid.ChangePart{
+			{grid.Add("taken", 1)}, {grid.Add("taken", 2), grid.Set("note", "wet")}, {grid.Add("taken", 4)},
+			{grid.Add("taken", 8), grid.Set("note", "dry")}, {grid.Add("taken", 16)},
+		} {
+			if err := g.Transact(ctx, func(tx *grid.Tx) error {
+				_, err := floors.In(tx).Change(1, parts...)
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, want := range []floor{{1, 130, "dry"}, {1, 120, "new"}, {1, 116, "new"}, {1, 100, "new"}} {
+			c.Reject("floors", 1)
+			if got := must(floors.Read(ctx, 1)); got != want {
+				t.Errorf("the entry is %+v, want %+v", got, want)
+			}
+		}
+	})
+}

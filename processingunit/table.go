@@ -169,7 +169,7 @@ func (u *Unit) tableSetups(worker bool) []func(context.Context, *grid.Grid) erro
 		declared := unittables.Unit{Name: u.name, Tables: u.tables.declared, Publication: u.config.Publication}
 		presence, err := unittables.Join(ctx, g, declared, worker, u.reportWaiting(g))
 		for i := 0; presence == nil && err == nil && i < len(declared.Tables); i++ {
-			engine.Host(g).StandIns().Add(declared.Tables[i].Space, u.name)
+			engine.Host(g).StandIns().Add(declared.Tables[i].Space, u.name, declared.Tables[i].Counters)
 		}
 		u.mu.Lock()
 		defer u.mu.Unlock()

@@ -1,7 +1,6 @@
 package gridtest
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -63,9 +62,9 @@ func (c *Cluster) ResumeTables() {
 
 // Reject does what a shared table does at a conflict. It rejects the first transaction since [Cluster.PauseTables] that has
 // written an entry of a table, and each later one that has written an entry of a rejected one. The key is given as for
-// grid.Space.Read.
+// grid.Space.Read. An update that only adds to counters neither takes later updates along nor goes with earlier ones.
 //
-// When it returns, their entries in tables are as before, the jobs that waited for them are gone, and a repeat of one of their
+// When it returns, their writes to tables are undone, the jobs that waited for them are gone, and a repeat of one of their
 // request ids gets processingunit.ErrUndone. Each is a job for the function of processingunit.OnRejected: that of the first
 // table with one that it wrote, or else that of table. Reject fails the test if there is no such transaction. Call it while none
 // is under way.
@@ -81,12 +80,12 @@ func (c *Cluster) Reject(table string, key any) {
 		if err != nil {
 			return err
 		}
-		doomed := chainFrom(all, rejected.Write{Space: table, Key: k})
+		doomed := chainFrom(all, rejected.Write{Space: table, Key: k}, c.tables.CountersOf)
 		if len(doomed) == 0 {
 			return fmt.Errorf("no transaction since PauseTables has written entry %q of table %s", k, table)
 		}
 		c.tables.Paused.Store(false) // the entries get their rows back, which is no transaction for the tables
-		err = g.Transact(ctx, func(tx *grid.Tx) error { return undo(tx, doomed) })
+		err = g.Transact(ctx, func(tx *grid.Tx) error { return undo(tx, doomed, c.tables.CountersOf) })
 		c.tables.Paused.Store(true)
 		for i := 0; err == nil && i < len(doomed); i++ {
 			if err = doomed[i].conclude(ctx, g, false); err == nil {
@@ -125,11 +124,12 @@ func pendingIn(ctx context.Context, g *grid.Grid) (all []*pendingTransaction, _ 
 }
 
 // chainFrom returns the transactions that a conflict in one row takes along, with their reasons.
-func chainFrom(all []*pendingTransaction, conflict rejected.Write) (doomed []*pendingTransaction) {
-	rows, reason := []rejected.Write{conflict}, "the test has rejected it"
+func chainFrom(all []*pendingTransaction, conflict rejected.Write, counters countersOf) (doomed []*pendingTransaction) {
+	var rows []rejected.Write
+	reason := "the test has rejected it"
 	for _, t := range all {
 		at := slices.IndexFunc(t.job.Writes, func(w rejected.Write) bool {
-			return slices.ContainsFunc(rows, func(r rejected.Write) bool { return r.Space == w.Space && bytes.Equal(r.Key, w.Key) })
+			return doomed == nil && sameRow(&w, &conflict) || slices.ContainsFunc(rows, func(r rejected.Write) bool { return counters.restsOn(&w, &r) })
 		})
 		if at >= 0 {
 			t.job.Reason = fmt.Sprintf("row %q of table %s: %s", t.job.Writes[at].Key, t.job.Writes[at].Space, reason)
@@ -139,14 +139,17 @@ func chainFrom(all []*pendingTransaction, conflict rejected.Write) (doomed []*pe
 	return doomed
 }
 
-// undo gives the entries of transactions their earlier values.
-func undo(tx *grid.Tx, doomed []*pendingTransaction) (err error) {
+// undo gives the entries of transactions their earlier values, with what other transactions have added to their counters.
+func undo(tx *grid.Tx, doomed []*pendingTransaction, counters countersOf) error {
 	for _, t := range slices.Backward(doomed) {
 		for _, w := range slices.Backward(t.job.Writes) {
-			if w.Before == nil {
+			value, err := counters.undone(tx, &w)
+			switch {
+			case err != nil:
+			case value == nil:
 				_, err = tx.Delete(w.Space, w.Key)
-			} else {
-				err = tx.Write(w.Space, grid.Entry{Key: w.Key, Value: w.Before, Kind: grid.Fields})
+			default:
+				err = tx.Write(w.Space, grid.Entry{Key: w.Key, Value: value, Kind: grid.Fields})
 			}
 			if err != nil {
 				return err

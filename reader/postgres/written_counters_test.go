@@ -172,11 +172,13 @@ func (s *stockroom) stockIsCut() {
 func (s *stockroom) oneOrderIsRefused() {
 	s.sql("UPDATE t SET stock = 11 WHERE id = 6")
 	s.awaitField("6", "stock", "11")
+	s.together("6", grid.Add("held", 0), "1002", `{"id": 1002, "buyer": 2}`)
+	s.must(s.change("6", grid.Set("threshold", 1)))
 	s.must(s.holdAs(6, 1001, 2))
 	s.hold(6, 10)
 	s.sql("DELETE FROM buyers WHERE id = 2; UPDATE t SET held = held + 1 WHERE id = 6") // the refused order leaves room for the last
 	s.resume()
-	s.wantRejected("SQLSTATE 23503")
+	s.wantRejected("SQLSTATE 23503", "SQLSTATE 23503")
 	s.wantItem(6, 11, 10)
 }
 

@@ -93,7 +93,7 @@ func (known sharedRows) conclude(t *transaction, next sharedRows) {
 // step, unless it has only added to counters: they add their own differences, whatever it has added.
 func (r *sharedRow) afterRejected(s *step, queue string) sharedRow {
 	follows := r.follows(s)
-	if s.onlyAdds && r.values != nil && !follows {
+	if (s.onlyAdds || s.addsNothing()) && r.values != nil && !follows {
 		return *r
 	}
 	var offered []valueDigest

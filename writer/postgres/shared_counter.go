@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
@@ -77,6 +78,11 @@ func (s *step) changesOnlyCounters(migratingColumns func(*step) []columnrule.Col
 		}
 	}
 	return adds
+}
+
+// addsNothing reports whether a step of a table with counters leaves its entry as it is, as additions that sum to 0 do.
+func (s *step) addsNothing() bool {
+	return s.kind == stepUpdate && s.layout.existing.mapping.counters != nil && s.change.Deadline == space.Never && bytes.Equal(s.before, s.change.Value)
 }
 
 // added returns the value of a counter after a change from before to after. If one of them is no finite number, the

@@ -16,17 +16,32 @@ type StandIns struct {
 	Paused  atomic.Bool
 	Pending atomic.Uint64
 
-	units sync.Map // by the name of a space
+	tables sync.Map // of standIn, by the name of a space
 }
 
-// Add records that a space stands in for a table of a unit.
-func (s *StandIns) Add(space, unit string) { s.units.Store(space, unit) }
+type standIn struct {
+	unit     string
+	counters []string
+}
+
+// Add records that a space stands in for a table of a unit. Nil counters keep those of an earlier declaration.
+func (s *StandIns) Add(space, unit string, counters []string) {
+	if counters == nil {
+		counters = s.CountersOf(space)
+	}
+	s.tables.Store(space, standIn{unit, counters})
+}
 
 // UnitOf returns a unit that declares a space as a table, or "" if the space stands in for none.
-func (s *StandIns) UnitOf(space string) string {
-	unit, _ := s.units.Load(space)
-	name, _ := unit.(string)
-	return name
+func (s *StandIns) UnitOf(space string) string { return s.of(space).unit }
+
+// CountersOf returns the counters of the table that a space stands in for.
+func (s *StandIns) CountersOf(space string) []string { return s.of(space).counters }
+
+func (s *StandIns) of(space string) standIn {
+	found, _ := s.tables.Load(space)
+	table, _ := found.(standIn)
+	return table
 }
 
 // StandIns returns those of the handle.
