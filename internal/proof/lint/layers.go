@@ -59,7 +59,7 @@ var restrictions = []restriction{
 	// The pure core.
 	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype", "internal/sys/friend"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
-		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
+		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/counter", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
 		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
 		"internal/sys/friend",
 	}},
