@@ -81,6 +81,14 @@ func data() []Suite {
 			steps: runs(proof("./internal/integration", "^TestASaleInFrontOfOldOrders$", uncached+"-v -past.orders=$(OLD_ORDERS)")),
 		},
 		{
+			Name: "oscar", About: "10,000 holds on an item that django-oscar sells too, under faults, with one group and with three; installs it from PyPI",
+			Kind: Long, Needs: []Need{python, postgres}, Cores: Computes, Usual: 5 * minute,
+			steps: runs(
+				proof(chaos+"oscar", "", uncached+"-oscar.holds=10000 -oscar.groups=1"),
+				proof(chaos+"oscar", "", uncached+"-oscar.holds=10000 -oscar.groups=3"),
+			),
+		},
+		{
 			Name: "decimals-bench", About: "additions, indexed ranges and sums of decimals, beside integers",
 			Kind: Benchmark, Quiet: true, Usual: 2 * minute,
 			steps: runs(test("./internal/proof/decimals", "", "-count=5").bench(".")),
