@@ -13,7 +13,8 @@ import (
 
 const unitName = "sale"
 
-type stock struct {
+// Stock is a row of the table stock.
+type Stock struct {
 	ID        int64 `grid:"id,key"`
 	InStock   int32 `grid:"in_stock"`
 	Allocated int32 `grid:"allocated"`
@@ -48,7 +49,7 @@ func logged(what string) func(ctx context.Context, key, email string) error {
 
 func newUnit(s services) *processingunit.Unit {
 	u := processingunit.New(unitName)
-	items := processingunit.TableWith[stock](u, "stock", processingunit.Shared, processingunit.TableOptions{
+	stock := processingunit.TableWith[Stock](u, "stock", processingunit.Shared, processingunit.TableOptions{
 		Counters: []string{"allocated"},
 		Bounds:   []string{"allocated <= in_stock"},
 	})
@@ -59,7 +60,7 @@ func newUnit(s services) *processingunit.Unit {
 	payments := processingunit.Space[order](u, "payments")
 
 	buy.Handle(u, func(_ context.Context, tx *grid.Tx, p purchase) (order, error) {
-		if _, err := items.In(tx).Change(p.Item, grid.Add("allocated", 1)); err != nil {
+		if _, err := stock.In(tx).Change(p.Item, grid.Add("allocated", 1)); err != nil {
 			return order{}, err // grid.ErrCheck if it is sold out
 		}
 		o := order{Item: p.Item, Email: p.Email}
