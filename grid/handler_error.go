@@ -12,15 +12,15 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/scatter"
 )
 
-// workerFailure is an error of a run on a worker that was not meant as a refusal. It does not unwrap, so that it is not
+// workerRunError is an error of a run on a worker that was not meant as a refusal. It does not unwrap, so that it is not
 // recorded as one.
-type workerFailure struct{ sent *HandlerError }
+type workerRunError struct{ sent *HandlerError }
 
-func (f workerFailure) Error() string { return f.sent.Message }
+func (f workerRunError) Error() string { return f.sent.Message }
 
 // refusalOf converts a handler's error into the error that the caller receives.
 func (g *Grid) refusalOf(err error) *HandlerError {
-	if failure, ok := errors.AsType[workerFailure](err); ok {
+	if failure, ok := errors.AsType[workerRunError](err); ok {
 		return failure.sent
 	}
 	if code := router.TransientCode(err); code != "" {

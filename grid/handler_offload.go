@@ -169,7 +169,7 @@ func importResult(tx *Tx, s offloadSource, result *workerrun.Result, abandon fun
 	case workerrun.Refused:
 		return nil, rpc.ReceivedError(result.Code, string(result.Body))
 	case workerrun.Failed:
-		return nil, workerFailure{rpc.ReceivedError(result.Code, string(result.Body))}
+		return nil, workerRunError{rpc.ReceivedError(result.Code, string(result.Body))}
 	default:
 		return result.Body, nil
 	}

@@ -108,7 +108,9 @@ func deployPostOffices(c *gridtest.Cluster) (units []*processingunit.Unit) {
 
 func requestIDOf(t *testing.T, w *httptest.ResponseRecorder) string {
 	t.Helper()
-	var p struct{ Request string }
+	var p struct {
+		Request string `json:"request"`
+	}
 	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || p.Request == "" {
 		t.Fatalf("no request id in %s: %v", w.Body, err)
 	}

@@ -144,7 +144,7 @@ func (d *apiDocument) allowsJSON(c apiContent, text string) bool {
 
 func documentOf(t *testing.T, w *httptest.ResponseRecorder) (d apiDocument) {
 	t.Helper()
-	if err := json.Unmarshal(w.Body.Bytes(), &d); err != nil {
+	if err := json.Unmarshal(w.Body.Bytes(), &d); err != nil { //nolint:musttag // the names match without case
 		t.Fatalf("%v: %s", err, w.Body)
 	}
 	return d

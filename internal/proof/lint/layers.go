@@ -92,7 +92,7 @@ var restrictions = []restriction{
 	{pkg: "grid/cluster/...", only: append([]string{"grid/internal/replica/...", "grid/internal/view", "grid/internal/pending"}, clientSide...)},
 
 	// Units and ports use the grid's public API, and no port imports another.
-	{pkg: "processingunit/...", only: []string{"grid", "grid/space/...", "internal/..."}},
+	{pkg: "processingunit/...", only: []string{"grid", "grid/client", "grid/space/...", "internal/..."}},
 	{pkg: "gateway/console", stdOnly: true},
 	{pkg: "gateway/web", only: []string{"grid", "grid/space/...", "gateway/form", "gateway/console", "gateway/internal/...", "internal/..."}},
 	{pkg: "gateway/...", only: []string{"grid", "grid/space/...", "gateway/form", "gateway/internal/...", "internal/..."}},

@@ -56,8 +56,8 @@ func sinkHeldBack(v *View, s *Sink) Alarm {
 }
 
 // isDown reports whether the sink is failing, and is retried.
-func (s *Sink) isDown() bool {
-	return s.has("away") && !s.Paused && !strings.Contains(s.Trouble, chooseSide)
+func (sink *Sink) isDown() bool {
+	return sink.has("away") && !sink.Paused && !strings.Contains(sink.Trouble, chooseSide)
 }
 
 // chooseSide is part of the trouble of every sink that waits for an operator's choice. No retry ends that.
