@@ -109,6 +109,7 @@ func (db *database) rereadRows(ctx context.Context, t *table, keys [][]byte, fou
 	var malformed error
 	rows, err := db.readRowsBy(ctx, t, keys, func(query string, parsed [][][]byte, fn func([][]byte)) error {
 		arrays, columns := append(t.keyArrays(parsed), []string{db.name}), len(t.codec.Columns)
+		//nolint:unqueryvet // the inner query lists the columns
 		query = fmt.Sprintf("SELECT r.*, NULL FROM (%s) r UNION ALL SELECT %s"+deliveredExpression, query, strings.Repeat("NULL, ", columns), len(arrays))
 		return db.query(ctx, t, query, arrays, func(row [][]byte) {
 			if row[columns] == nil {
