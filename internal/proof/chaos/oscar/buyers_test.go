@@ -28,7 +28,7 @@ type buyers struct {
 	g    *grid.Grid
 	item int32
 
-	arrived, holds, soldOut atomic.Int64
+	arrived, holds, soldOut, timeouts atomic.Int64
 	// promised has the status that each acknowledged hold must reach, by the order's number. It is empty if the buyer
 	// has seen that the hold is gone.
 	promised sync.Map
@@ -86,7 +86,13 @@ func (b *buyers) call(ctx context.Context, m processingunit.Method[purchase, pur
 		if err == nil {
 			return response, nil
 		}
-		transient := errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate)
+		// With several groups, the wait for a hot key counts towards the method's timeout, which has no effect.
+		failure, failed := errors.AsType[*grid.HandlerError](err)
+		timedOut := failed && failure.Code == "timeout"
+		if timedOut {
+			b.timeouts.Add(1)
+		}
+		transient := timedOut || errors.Is(err, grid.ErrUnavailable) || errors.Is(err, grid.ErrIndeterminate)
 		if !transient || !backoff.Pause(ctx, retryPause) {
 			return p, fmt.Errorf("%s of %s: %w", m.Name, p.Number, err)
 		}

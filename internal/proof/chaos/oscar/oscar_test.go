@@ -43,6 +43,7 @@ func TestASaleBesideOscar(t *testing.T) {
 	for race := range races {
 		sum = s.raceForTheLastItems(t, sum, race)
 	}
+	t.Logf("%d calls ran out of time, and were repeated", s.buyers.timeouts.Load())
 }
 
 // sellThroughFaults starts with one item for each hold. Oscar restocks before it sells, so the stock lasts.
