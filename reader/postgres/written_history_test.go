@@ -159,6 +159,22 @@ func TestHistoryOfAnOrderThatHasLeftMemory(t *testing.T) {
 	s.remove()
 }
 
+// A row outside of the reader's where is stored, and a request whose row both sides lack is not.
+func TestHistoryOfRowsWithoutEntries(t *testing.T) {
+	t.Parallel()
+	s := &till{owned: onSingle(t, tillSchema+"; INSERT INTO t VALUES (100, 1)", tablesOfTill("shared, where: id < 100"))}
+	s.must(s.unit(false).Deploy(s.bounded(), s.g))
+	s.wantStory("100", history.Stored)
+	s.wantStory("101", history.Absent)
+	s.order(tillRequest{ID: 1, Amount: 1})
+	s.converge()
+	s.wantStory("1/1/false", history.Stored)
+	s.sql("DELETE FROM t WHERE id = 1")
+	s.converge()
+	s.wantStory("1/1/false", history.Differs, "lacks the row")
+	s.remove()
+}
+
 // A story takes the right operate, and has nothing of the spaces that the user may not read, for a client and for the user of a port.
 func TestHistoryRespectsRights(t *testing.T) {
 	t.Parallel()

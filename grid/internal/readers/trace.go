@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -66,7 +67,7 @@ func (m *Manager) compareRow(ctx context.Context, db *database, table int, key [
 	if !ok {
 		return result, fmt.Errorf("space %s is being created or removed", result.Space)
 	}
-	rows, err := db.lookUp(ctx, table, [][]byte{key})
+	row, err := traceRow(ctx, db, table, def, &result)
 	if err != nil {
 		return result, err
 	}
@@ -74,16 +75,35 @@ func (m *Manager) compareRow(ctx context.Context, db *database, table int, key [
 	if err != nil {
 		return result, err
 	}
-	row, hasRow := rows[string(key)]
-	result.Version, result.HasRow = uint64(entries[0].Version), hasRow
+	result.Version = uint64(entries[0].Version)
 	for name, value := range msgp.EachField(entries[0].Value) {
 		column, ok := msgp.Field(row, string(name))
 		if !ok {
 			column = msgp.AppendNil(nil)
 		}
-		if hasRow && !bytes.Equal(value, column) {
+		if result.HasRow && !bytes.Equal(value, column) {
 			result.Differs = append(result.Differs, string(name))
 		}
 	}
 	return result, nil
+}
+
+// traceRow returns the row that traced names, and notes whether there is one. In a table that the grid writes, it also finds a
+// row outside of the reader's where.
+func traceRow(ctx context.Context, db *database, table int, def *space.Definition, traced *source.TracedRow) ([]byte, error) {
+	t, keys := &db.tables[table], [][]byte{traced.Key}
+	traced.Partial = t.Where != ""
+	if from, ok := db.rereader(); ok && traced.Partial && t.Owner == source.OwnerGrid {
+		found, err := from.Reread(ctx, def.Source.Reader, table, def.ID, keys)
+		if err != nil {
+			return nil, err
+		}
+		row, exists := found.Rows[string(traced.Key)]
+		traced.HasRow = exists
+		return row.Value, nil
+	}
+	rows, err := db.lookUp(ctx, table, keys)
+	row, exists := rows[string(traced.Key)]
+	traced.HasRow, traced.Hidden = exists, traced.Partial
+	return row, err
 }

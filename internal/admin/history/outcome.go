@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/service/changescan"
 )
@@ -34,7 +35,7 @@ func (f *facts) outcome() (State, string) {
 	case f.incomplete:
 		return Unknown, "A source has not answered."
 	case len(f.rows) == 0:
-		return Unknown, "No source knows of it. Look for one of its entries instead."
+		return Unknown, "No source knows of it. Look for one of its entries instead, or for the key of a typed route, give spacegrid history --route."
 	}
 	return f.compareRows(last)
 }
@@ -72,8 +73,10 @@ func (f *facts) compareRows(last []changescan.Change) (State, string) {
 		name, def := fmt.Sprintf("%s %q", row.Space, keyText(row.Key)), f.named(row.Space)
 		partition := def.PartitionOf(row.Key, f.partitions)
 		watermark, known := f.watermarks[partition][def.Source.Reader]
-		agrees := len(row.Differs) == 0 && (row.HasRow == (row.Version != 0) || row.HasRow && holdsSomeRows(def))
+		agrees := len(row.Differs) == 0 && (row.HasRow == (row.Version != 0) || row.HasRow && (row.Partial || holdsSomeRows(def)))
 		switch {
+		case f.entry.Space == 0 && !row.HasRow && leavesEntry(last, def.ID, row.Key): // both may lack it after a dropped letter
+			return Differs, fmt.Sprintf("The table lacks the row of %s. Its dead letter may have been dropped, or it has been deleted since.", name)
 		case agrees:
 		case known && row.Version > uint64(watermark) && f.entry.Space == 0: // a later transaction has written it
 		case known && row.Version > uint64(watermark):
@@ -91,8 +94,17 @@ func (f *facts) compareRows(last []changescan.Change) (State, string) {
 		return Stored, "The sink has written its transaction."
 	case row.HasRow:
 		return Stored, "The table has its row."
+	case row.Hidden:
+		return Absent, "The grid has no entry, and the table has no such row that meets the reader's where."
 	case last != nil:
 		return Absent, "It has been removed from the grid and from the table."
 	}
 	return Absent, "Neither the grid nor the table has it."
+}
+
+// leavesEntry reports whether a transaction has written an entry, and not removed it.
+func leavesEntry(transaction []changescan.Change, id space.ID, key []byte) bool {
+	return slices.ContainsFunc(transaction, func(c changescan.Change) bool {
+		return c.Op != space.Removed && sameKey(c.Key, changescan.Key{Space: id, Key: key})
+	})
 }

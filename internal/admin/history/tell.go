@@ -144,7 +144,7 @@ func describe(c *changescan.Change, def *space.Definition, before jobState) (wha
 	case holdsSomeRows(def) && !c.ForTable && c.Op == space.Removed:
 		return "left memory", ""
 	case def.Source.Number != 0 && !c.ForTable && c.Op == space.Removed && c.Cause != space.Expired && c.Cause != space.Evicted:
-		return "removed by the reader", "the table has no such row"
+		return "removed by the reader", "the table has no such row, or none that the reader selects"
 	case def.Source.Number != 0 && !c.ForTable && (c.Op == space.Written || c.Op == space.Updated):
 		return "read from the table", c.Fields
 	case c.Op == space.Removed:

@@ -63,6 +63,10 @@ type TracedRow struct {
 	// Version is that of the entry, or 0 if memory has none.
 	Version uint64 `json:"version,omitempty"`
 	HasRow  bool   `json:"has_row,omitempty"`
+	// Partial says that the reader has a where, so that a row needs no entry. Hidden says that a row outside of that would
+	// not have been found.
+	Partial bool `json:"partial,omitempty"`
+	Hidden  bool `json:"hidden,omitempty"`
 	// Differs names the entry's fields whose columns have other values.
 	Differs []string `json:"differs,omitempty"`
 }

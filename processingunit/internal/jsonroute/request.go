@@ -2,8 +2,6 @@ package jsonroute
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
-	"github.com/spacegrid/spacegrid/internal/network/wire"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch/httproute"
 )
 
 const (
@@ -116,12 +114,5 @@ func (rt *Route) prepareCall(r *http.Request, user string, request any) (id stri
 	case user == "" && len(key) < MinAnonymousKeyBytes:
 		return "", malformed("", fmt.Sprintf("without a login, an Idempotency-Key must be random and have at least %d characters, as a UUID has", MinAnonymousKeyBytes))
 	}
-	return requestID(rt.config.Pattern, user, key), nil
-}
-
-// requestID scopes a key to its user, and to the route, since two logins may have users of the same name. The hash
-// bounds its length. Its prefix differs from that of the ids of plain routes, which visitors choose freely.
-func requestID(pattern, user, key string) string {
-	sum := sha256.Sum256(wire.AppendString(wire.AppendString(wire.AppendString(nil, pattern), user), key))
-	return "route:" + hex.EncodeToString(sum[:])
+	return httproute.RequestID(rt.config.Pattern, user, key), nil
 }
