@@ -222,9 +222,9 @@ func TestRejectionEndsBeforeTheBacklog(t *testing.T) {
 			conflict()
 			o.awaitField("1", "threshold", "9")
 			o.must(o.change("1", grid.Add("threshold", 1)))
-			o.pause(true) // so that one batch has the writes from before and after
+			o.awaitBlockedSink() // it starts again, so that one batch has the writes from before and after
+			o.sql("SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'")
 			endBacklog()
-			o.pause(false)
 			o.converge()
 			o.wantRejected("changed column threshold", "earlier transaction")
 			o.wantRow("SELECT threshold FROM t WHERE id = 1", "10")
