@@ -3,11 +3,14 @@ package integration_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
 
@@ -105,4 +108,89 @@ func TestAnOptionalFieldPrecedesItsColumn(t *testing.T) {
 	_, err := orders.Insert(ctx, &giftOrder{Buyer: "fay", Gift: true})
 	must(t, err)
 	s.await("the warning of a value that has no column", func() bool { return s.warnsOfField(g) })
+}
+
+// pause pauses the reader's sink, and waits until the member has followed.
+func (s *tableSite) pause(g *grid.Grid) {
+	s.Helper()
+	must(s, g.AlterSink(s.Context(), "shop", grid.SinkAlteration{Paused: new(true)}))
+	s.await("the pause", func() bool {
+		status, err := g.Inspect(s.Context(), g.Members()[0].ID, "sinks")
+		return err == nil && strings.Contains(string(status), `"paused"`)
+	})
+}
+
+// settle resumes the reader's sink, and fails if the reader then reports a difference.
+func (s *tableSite) settle(g *grid.Grid) {
+	s.Helper()
+	ctx := s.Context()
+	must(s, errors.Join(g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(false)}), g.FlushSink(ctx, "shop"), g.WaitReader(ctx, "shop")))
+	readers, err := g.Readers(ctx)
+	if must(s, err); len(readers[0].Differences) > 0 {
+		s.Errorf("the reader reports %q", readers[0].Differences)
+	}
+	s.wantEqual(g)
+}
+
+// A zero without a column is no difference. Once the column exists, the entries take its values, which may be null. No write
+// is rejected for that, not even one that has waited since before the migration.
+func TestAZeroOptionalFieldTakesItsNewColumn(t *testing.T) {
+	t.Parallel()
+	type notedOrder struct {
+		ID    int64  `grid:"id,key,auto"`
+		Buyer string `grid:"buyer"`
+		Note  string `grid:"note,optional"`
+		Rank  int    `grid:"rank,optional"`
+	}
+	for name, c := range map[string]struct {
+		owner   processingunit.Owner
+		newRows bool
+	}{"grid": {processingunit.GridOwns, false}, "shared": {processingunit.Shared, false}, "new rows": {processingunit.Shared, true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, ctx, u := newSite(t, shared.Server(t)), t.Context(), processingunit.New("shop")
+			g, orders := s.open(), processingunit.TableWith[notedOrder](u, "orders", c.owner, processingunit.TableOptions{NewRowsOnly: c.newRows})
+			must(t, u.Deploy(ctx, g))
+			sell := func(buyer string) int64 {
+				o := notedOrder{Buyer: buyer}
+				_, err := orders.Insert(ctx, &o)
+				must(t, err)
+				return o.ID
+			}
+			rename := func(id int64) {
+				o, err := orders.Read(ctx, id)
+				must(t, err)
+				o.Buyer += "x"
+				_, err = orders.Write(ctx, o)
+				must(t, err)
+			}
+			hasRules := func() bool {
+				def, _ := g.Router().State().Space("orders")
+				return slices.ContainsFunc(private.Space.ColumnRules(&def.Source).All(), func(c columnrule.Column) bool { return c.Field == "note" })
+			}
+			bob, cem, dee := sell("bob"), sell("cem"), sell("dee")
+			s.settle(g)
+
+			s.pause(g)
+			rename(bob)
+			_, err := orders.Delete(ctx, dee)
+			must(t, err)
+			sell("eve")
+			s.sql("ALTER TABLE orders ADD note text DEFAULT 'none' NOT NULL, ADD rank int; ALTER TABLE orders ALTER note DROP DEFAULT")
+			if c.owner == processingunit.Shared {
+				s.await("the rule of the new column", hasRules)
+			}
+			s.settle(g)
+			if o, err := orders.Read(ctx, cem); err != nil || o.Note != "none" {
+				t.Errorf("an entry from before the column is %+v: %v", o, err)
+			}
+			s.await("the end of the rule", func() bool { return !hasRules() })
+			rename(cem)
+			s.settle(g)
+			const rows = "SELECT string_agg(concat(buyer, ':', note, ':', rank), ' ' ORDER BY buyer) FROM orders"
+			if got := s.sql(rows); got != "ann:none: bobx:none: cemx:none:0 eve::0" {
+				t.Errorf("the table has %q", got)
+			}
+		})
+	}
 }

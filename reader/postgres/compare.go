@@ -72,6 +72,7 @@ func (t *table) compareLiterally(pairs []source.Pair, computed []string, d *sour
 			}
 			switch {
 			case msgp.Compare(value, want) == 0:
+			case !ok && msgp.IsZero(value): // an optional field that has no column yet
 			case !pair.Whole && slices.Contains(computed, name):
 				if !slices.Contains(d.Skipped, name) {
 					d.Skipped = append(d.Skipped, name)

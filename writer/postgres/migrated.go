@@ -43,14 +43,14 @@ func (o *orderedSession) migrationOf(s *step) migration {
 	}
 	if def := o.w.cfg.Definition(s.change.Space); def != nil {
 		m.version, m.misnamed = private.Space.ColumnRules(&def.Source).Version(), !o.w.followsAliases(s.layout, def)
-		m.columns = private.Space.ColumnRules(&def.Source).List()
+		m.columns = private.Space.ColumnRules(&def.Source).All()
 		for _, c := range m.columns {
 			if c.Rules&columnrule.Computed != 0 && c.Rules&columnrule.Drawn == 0 && c.Default == nil {
 				m.triggered = append(m.triggered, c.Field)
 			}
 		}
 		m.columns = slices.DeleteFunc(m.columns, func(c columnrule.Column) bool {
-			return c.Rules&(columnrule.Stale|columnrule.Held|columnrule.Forwarded) == 0
+			return c.Rules&(columnrule.Stale|columnrule.Held|columnrule.Forwarded|columnrule.Added) == 0
 		})
 	}
 	if o.migrations == nil {

@@ -164,11 +164,18 @@ func (r *sharedRow) changedColumn(s *step, migrating []columnrule.Column) string
 		case s.kind == stepUpdate && (c.role == roleCounter || c.role == roleLimit && c.same(seen, fieldOf(s.change.Value, c, migrating))):
 		case c.same(seen, r.values[i]), computed && bytes.Equal(left, r.values[i]):
 		case seen == nil && !computed && c.catalog.Default: // the column has been added, and the entry has yet to get it
+		case unfilled(c, seen, migrating):
 		default:
 			return "another writer has changed column " + c.name
 		}
 	}
 	return ""
+}
+
+// unfilled reports whether a field is absent or zero while the entries are getting the values of its new column.
+func unfilled(c *layoutColumn, seen []byte, migrating []columnrule.Column) bool {
+	return (seen == nil || msgp.IsZero(seen)) &&
+		slices.ContainsFunc(migrating, func(m columnrule.Column) bool { return m.Field == c.field() && m.Rules&columnrule.Added != 0 })
 }
 
 // replaced reports whether a migration has changed the values of a column. The sink refuses the steps that write it.

@@ -33,11 +33,12 @@ func (o *orderedSession) noteUnmapped(s *step) {
 		if x.fields[string(name)] || msgp.KindOf(value) == msgp.Nil {
 			continue
 		}
+		if x.ofReader && msgp.IsZero(value) { // a struct writes that for an optional field until its column exists
+			continue
+		}
 		if before, _ := msgp.Field(s.before, string(name)); !bytes.Equal(before, value) {
-			// An optional field of a struct is written as zero until its column exists.
-			if s.unmapped = true; !x.ofReader || !msgp.IsZero(value) {
-				o.w.unmapped.add(unmappedField{x.mapping.Space, string(name)}, s.change.Key)
-			}
+			s.unmapped = true
+			o.w.unmapped.add(unmappedField{x.mapping.Space, string(name)}, s.change.Key)
 		}
 	}
 }

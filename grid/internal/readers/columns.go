@@ -25,6 +25,8 @@ type columnsRecord struct {
 	Stale     []string `json:"stale,omitempty"`
 	Held      []string `json:"held,omitempty"`
 	Forwarded []string `json:"forwarded,omitempty"`
+	// Added names the fields that have columnrule.Added until their fill has ended.
+	Added []string `json:"added,omitempty"`
 	// Renamed maps former names of columns to the present ones.
 	Renamed map[string]string `json:"renamed,omitempty"`
 }
@@ -32,7 +34,7 @@ type columnsRecord struct {
 func (r *columnsRecord) clone() *columnsRecord {
 	next := &columnsRecord{
 		Table: r.Table, Reread: slices.Clone(r.Reread), Stale: slices.Clone(r.Stale), Held: slices.Clone(r.Held),
-		Forwarded: slices.Clone(r.Forwarded), Renamed: map[string]string{},
+		Forwarded: slices.Clone(r.Forwarded), Added: slices.Clone(r.Added), Renamed: map[string]string{},
 	}
 	maps.Copy(next.Renamed, r.Renamed)
 	return next
@@ -106,6 +108,19 @@ func (r *columnsRecord) lostIn(now *source.OwnedTable) (names []string) {
 	return names
 }
 
+// noteAdded records the mapped columns that an earlier state of the table lacks, also under another name.
+func (r *columnsRecord) noteAdded(before *source.OwnedTable) {
+	for i := range r.Table.Columns {
+		c := &r.Table.Columns[i]
+		known := slices.ContainsFunc(before.Columns, func(old source.OwnedColumn) bool {
+			return old.Mapped && (old.Name == c.Name || old.Number == c.Number && before.Identity == r.Table.Identity)
+		})
+		if c.Mapped && !known {
+			r.Added = including(r.Added, c.Name)
+		}
+	}
+}
+
 // replace records that the values of a field are no longer those of its column.
 func (r *columnsRecord) replace(name string) {
 	r.Reread, r.Stale, r.Held = including(r.Reread, name), including(r.Stale, name), including(r.Held, name)
@@ -142,6 +157,7 @@ func (r *columnsRecord) forgetGone() {
 	unmapped := func(name string) bool { c := columnNamed(&r.Table, name); return c == nil || !c.Mapped }
 	maps.DeleteFunc(r.Renamed, func(former, present string) bool { return !unmapped(former) || unmapped(present) })
 	r.Reread, r.Stale = slices.DeleteFunc(r.Reread, unmapped), slices.DeleteFunc(r.Stale, unmapped)
+	r.Added = slices.DeleteFunc(r.Added, unmapped)
 	r.Held = slices.DeleteFunc(r.Held, func(name string) bool {
 		return !slices.Contains(r.Stale, name) && !slices.Contains(r.Stale, r.Renamed[name])
 	})
@@ -190,7 +206,9 @@ func (r *columnsRecord) columns(defaults bool) (list []columnrule.Column) {
 }
 
 func (r *columnsRecord) migrationRules(name string) (rules columnrule.Rules) {
-	for rule, names := range map[columnrule.Rules][]string{columnrule.Stale: r.Stale, columnrule.Held: r.Held, columnrule.Forwarded: r.Forwarded} {
+	for rule, names := range map[columnrule.Rules][]string{
+		columnrule.Stale: r.Stale, columnrule.Held: r.Held, columnrule.Forwarded: r.Forwarded, columnrule.Added: r.Added,
+	} {
 		if slices.Contains(names, name) {
 			rules |= rule
 		}

@@ -19,8 +19,9 @@ import (
 const maxFillRounds = 100
 
 // fill brings the entries of a table that the grid owns up to date with its columns. Entries are newer
-// than their rows, so it only copies the values of added columns into those that lack them, and
-// removes the fields of dropped ones. Each write is a compare-and-set, and is not written behind.
+// than their rows, so it only copies the values of added columns into those that lack them or have zero,
+// as a struct writes an optional field, and removes the fields of dropped ones. Each write is a
+// compare-and-set, and is not written behind.
 type fill struct {
 	table          int
 	id             space.ID
@@ -59,6 +60,9 @@ func (r *run) fillAll(ctx context.Context, db *database, fills []fill, withWrite
 		f := &fills[i]
 		for pause := minRetry; ; pause = min(2*pause, maxRetry) {
 			err := scan(ctx, r.router, f.id, nil, func(entries []space.Entry) error { return r.fillPage(ctx, db, f, entries) })
+			if err == nil && len(f.added) > 0 && db.tables[f.table].Shared {
+				err = r.flushSink(ctx, false) // changes from before the fill need columnrule.Added, which ends with it
+			}
 			if err == nil {
 				break
 			}
@@ -83,10 +87,12 @@ func (r *run) fillAll(ctx context.Context, db *database, fills []fill, withWrite
 
 func (r *run) fillPage(ctx context.Context, db *database, f *fill, entries []space.Entry) error {
 	var keys [][]byte
+	scanned := map[string][]byte{}
 	for i := range entries {
 		has := func(name string) bool { return field(entries[i].Value, name) != nil }
-		if slices.ContainsFunc(f.removed, has) || slices.ContainsFunc(f.added, func(name string) bool { return !has(name) }) {
-			keys = append(keys, entries[i].Key)
+		unset := func(name string) bool { return !has(name) || msgp.IsZero(field(entries[i].Value, name)) }
+		if slices.ContainsFunc(f.removed, has) || slices.ContainsFunc(f.added, unset) {
+			keys, scanned[string(entries[i].Key)] = append(keys, entries[i].Key), entries[i].Value
 		}
 	}
 	if len(keys) == 0 {
@@ -101,13 +107,13 @@ func (r *run) fillPage(ctx context.Context, db *database, f *fill, entries []spa
 		if round == maxFillRounds {
 			return fmt.Errorf("key %.64q keeps changing", keys[0])
 		}
-		keys, err = r.fillKeys(ctx, f, keys, rows)
+		keys, err = r.fillKeys(ctx, f, keys, scanned, rows)
 	}
 	return err
 }
 
 // fillKeys reads entries and writes their edited values. It returns the keys that a client wrote in between.
-func (r *run) fillKeys(ctx context.Context, f *fill, keys [][]byte, rows map[string][]byte) (again [][]byte, err error) {
+func (r *run) fillKeys(ctx context.Context, f *fill, keys [][]byte, scanned, rows map[string][]byte) (again [][]byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	entries, err := readEntries(ctx, r.router, f.id, keys)
@@ -120,7 +126,7 @@ func (r *run) fillKeys(ctx context.Context, f *fill, keys [][]byte, rows map[str
 		if e.Version == 0 {
 			continue
 		}
-		value, err := f.edit(e.Value, rows[string(keys[i])])
+		value, err := f.edit(e.Value, scanned[string(keys[i])], rows[string(keys[i])])
 		if err != nil {
 			return nil, fmt.Errorf("key %.64q: %w", keys[i], err)
 		}
@@ -145,18 +151,25 @@ func (r *run) fillKeys(ctx context.Context, f *fill, keys [][]byte, rows map[str
 }
 
 // edit returns an entry's new value. row is nil if there is none. A NULL is not copied, because an
-// absent field means the same.
-func (f *fill) edit(value, row []byte) (_ []byte, err error) {
+// absent field means the same. scanned is the entry from before the row was read: a zero that it
+// lacks is a later write, and stays.
+func (f *fill) edit(value, scanned, row []byte) (_ []byte, err error) {
 	for _, name := range f.removed {
 		if value, err = msgp.UnsetField(nil, value, name); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range f.added {
-		if column := field(row, name); column != nil && msgp.KindOf(column) != msgp.Nil && field(value, name) == nil {
-			if value, err = msgp.SetField(nil, value, name, column); err != nil {
-				return nil, err
-			}
+		switch old, column := field(value, name), field(row, name); {
+		case column == nil, bytes.Equal(old, column):
+		case old != nil && (!msgp.IsZero(old) || !bytes.Equal(old, field(scanned, name))):
+		case msgp.KindOf(column) != msgp.Nil:
+			value, err = msgp.SetField(nil, value, name, column)
+		case old != nil:
+			value, err = msgp.UnsetField(nil, value, name)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return value, nil

@@ -312,7 +312,7 @@ func (t *ownedTable) findUnwritten(ctx context.Context, states []namedState) (eq
 
 func (s *namedState) fieldWithoutColumn() string {
 	for name, value := range msgp.EachField(s.entry.Value) {
-		if msgp.KindOf(value) != msgp.Nil && field(s.row.Value, string(name)) == nil {
+		if !msgp.IsZero(value) && field(s.row.Value, string(name)) == nil {
 			return string(name)
 		}
 	}

@@ -66,6 +66,9 @@ func (t *ownedTable) step(ctx context.Context, version string, round uint64) (re
 	if t.policy != nil && report.migrated == t.policy && t.policy.migrating() {
 		err = t.finishMigration(ctx)
 	}
+	if err == nil && len(t.record.Added) > 0 {
+		err = t.forgetFilled(ctx)
+	}
 	if err == nil {
 		err = t.enforce(ctx)
 	}
@@ -104,6 +107,9 @@ func (t *ownedTable) compare(ctx context.Context) error {
 	next, doubtful, err := t.record.next(now, t.from.Widens)
 	if err != nil {
 		return databaseError{err}
+	}
+	if t.database.tables[t.index].Shared && t.router.State().Level >= space.LevelIndexChecks {
+		next.noteAdded(&t.record.Table)
 	}
 	if len(doubtful) > 0 {
 		different, err := t.sample(ctx)
@@ -179,6 +185,31 @@ func (t *ownedTable) finishMigration(ctx context.Context) error {
 	}
 	t.log.Info("columns have been read again", "table", t.database.tables[t.index].Name, "columns", fields)
 	return nil
+}
+
+// forgetFilled ends the rule of the added columns whose fill has ended, as the stored tableRecord shows.
+func (t *ownedTable) forgetFilled(ctx context.Context) error {
+	def, err := t.definition()
+	if err != nil {
+		return err
+	}
+	entries, err := readEntries(ctx, t.router, def.Source.State, [][]byte{t.recordKey(kindTable, def.ID)})
+	if err != nil || entries[0].Version == 0 {
+		return err
+	}
+	layout, err := decodeRecord(entries[0].Value)
+	if err != nil {
+		return fmt.Errorf("the record of the layout of space %s: %w", def.Name, err)
+	}
+	next := t.record.clone()
+	next.Added = slices.DeleteFunc(next.Added, func(name string) bool {
+		_, known := layout.columns[name]
+		return known && !slices.Contains(layout.unfilled, name)
+	})
+	if len(next.Added) == len(t.record.Added) {
+		return nil
+	}
+	return t.store(ctx, next)
 }
 
 // enforce gives the space the rules of the record, and returns once every partition has them.
@@ -264,9 +295,9 @@ func (t *ownedTable) awaitColumns(ctx context.Context, def *space.Definition) er
 	}
 }
 
-// recordKey returns the key of the record, which is in partition 0.
-func (t *ownedTable) recordKey(id space.ID) []byte {
-	return fmt.Appendf(nil, "%s%d/%s/%d", newPositions(len(t.router.State().Table))[0].tag, t.reader.Number, kindColumns, id)
+// recordKey returns the key of a record of a space, which is in partition 0.
+func (t *ownedTable) recordKey(kind string, id space.ID) []byte {
+	return fmt.Appendf(nil, "%s%d/%s/%d", newPositions(len(t.router.State().Table))[0].tag, t.reader.Number, kind, id)
 }
 
 // recall reads the stored record, if there is one.
@@ -275,7 +306,7 @@ func (t *ownedTable) recall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	entries, err := readEntries(ctx, t.router, def.Source.State, [][]byte{t.recordKey(def.ID)})
+	entries, err := readEntries(ctx, t.router, def.Source.State, [][]byte{t.recordKey(kindColumns, def.ID)})
 	if err != nil {
 		return err
 	}
@@ -306,7 +337,7 @@ func (t *ownedTable) store(ctx context.Context, next *columnsRecord) error {
 	if err != nil {
 		return err
 	}
-	op := space.Op{Code: space.OpPutRow, Space: def.Source.State, Kind: space.KindFields, Key: t.recordKey(def.ID), Value: value, Match: t.stored}
+	op := space.Op{Code: space.OpPutRow, Space: def.Source.State, Kind: space.KindFields, Key: t.recordKey(kindColumns, def.ID), Value: value, Match: t.stored}
 	if t.stored == 0 {
 		op.Mode = space.ModeInsert
 	}

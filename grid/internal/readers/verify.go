@@ -412,17 +412,15 @@ func (v *verifier) whole() bool {
 }
 
 // equal reports whether an entry matches a row literally. If the grid owns the table, an absent field equals NULL.
-// Unless the entries are whole, it equals any value, because the database fills in the columns that an entry lacks.
+// Unless the entries are whole, it equals any value, because the database fills in the columns that an entry lacks. A zero
+// without a column is no difference.
 func (v *verifier) equal(e *space.Entry, row []byte) bool {
 	if same := bytes.Equal(e.Value, row); e.Version == 0 || same || v.db.tables[v.table].Owner != source.OwnerGrid {
 		return e.Version != 0 && same
 	}
 	for name, value := range msgp.EachField(e.Value) {
 		column, ok := msgp.Field(row, string(name))
-		if !ok {
-			column = msgp.AppendNil(nil)
-		}
-		if msgp.Compare(value, column) != 0 {
+		if ok && msgp.Compare(value, column) != 0 || !ok && !msgp.IsZero(value) {
 			return false
 		}
 	}

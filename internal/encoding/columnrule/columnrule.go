@@ -13,7 +13,7 @@ import (
 // Rules is a set of facts about the column behind a field.
 type Rules uint8
 
-// The rules of a Column. Under any of them, a write that leaves the field out keeps its value.
+// The rules of a Column. Under any of them but Added, a write that leaves the field out keeps its value.
 const (
 	// Computed says that the database gives the column a value. An entry that lacks the field has yet to get it.
 	Computed Rules = 1 << iota
@@ -27,8 +27,10 @@ const (
 	Renamed
 	// Forwarded says that the sink writes earlier changes of the field to the column NewName.
 	Forwarded
+	// Added says that the column of a shared table is new. An entry whose field is absent or zero may have yet to get its value.
+	Added
 
-	allRules = Forwarded<<1 - 1
+	allRules = Added<<1 - 1
 )
 
 // Column says what the database does to the column behind a top-level field.
@@ -78,8 +80,16 @@ func (t Table) Version() uint64 {
 	return version
 }
 
-// List returns the columns that have rules, or nil. The caller may keep the slice.
+// List is All without the columns that are only Added, which concerns the sink alone.
 func (t Table) List() []Column {
+	if list := slices.DeleteFunc(t.All(), func(c Column) bool { return c.Rules == Added }); len(list) > 0 {
+		return list
+	}
+	return nil
+}
+
+// All returns the columns that have rules, or nil. The caller may keep the slice.
+func (t Table) All() []Column {
 	if t.encoded == "" {
 		return nil
 	}

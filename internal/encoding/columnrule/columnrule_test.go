@@ -26,9 +26,17 @@ func TestEncoding(t *testing.T) {
 	}
 }
 
+// Partitions do not see a column that is only Added, so a write can still unset its field.
+func TestListLeavesOutAdded(t *testing.T) {
+	table, ok := columnrule.Decode([]byte("\x07\x01a\x40\x00\x00"))
+	if !ok || table.List() != nil || !reflect.DeepEqual(table.All(), []columnrule.Column{{Field: "a", Rules: columnrule.Added}}) {
+		t.Errorf("decoded as %+v, of which %+v are listed, %v", table.All(), table.List(), ok)
+	}
+}
+
 // Decode refuses what is cut off, unknown rules, and a default that is not canonical.
 func TestDecodeRefusesMalformed(t *testing.T) {
-	for _, b := range []string{"", "\x80", encoded[:2], encoded[:3], encoded[:5], encoded[:len(encoded)-1], "\x07\x01a\x40\x00\x00", "\x07\x01a\x01\x02\xcc\x05\x00"} {
+	for _, b := range []string{"", "\x80", encoded[:2], encoded[:3], encoded[:5], encoded[:len(encoded)-1], "\x07\x01a\x80\x00\x00", "\x07\x01a\x01\x02\xcc\x05\x00"} {
 		if _, ok := columnrule.Decode([]byte(b)); ok {
 			t.Errorf("%q was accepted", b)
 		}
