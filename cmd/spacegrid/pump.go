@@ -66,7 +66,10 @@ keeps its messages, and gets a reset for each partition, followed by its entries
 
 A sink that gets whole transactions, such as one of existing tables, is not resynced while it
 has dead letters, because parts of their transactions would be written. Settle them first.
-Nor is one with shared tables, whose rows would lose what SQL writes meanwhile.`,
+Nor is one with shared tables, whose rows would lose what SQL writes meanwhile.
+
+A resync checks no bounds. So if a shared table has counters, even --force is refused while
+the sink has a backlog that it can still write. Resume and flush the sink first.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
@@ -82,7 +85,7 @@ Nor is one with shared tables, whose rows would lose what SQL writes meanwhile.`
 						Hint: "nothing was changed; see spacegrid pump dead list " + args[0] + ", and replay or drop them, or say --force",
 					}
 				}
-				if err := g.ResyncSink(ctx, args[0]); err != nil {
+				if err := manage.ResyncSink(ctx, g, args[0]); err != nil {
 					return err
 				}
 				if slices.ContainsFunc(g.Sinks(), func(d grid.SinkDefinition) bool { return d.Name == args[0] && d.Paused }) {
