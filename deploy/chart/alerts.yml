@@ -176,7 +176,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A reader has left out rows that cannot be entries"
+          summary: "A reader has left out rows that cannot be entries, or its tables have rejected transactions"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridQueryPartial
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="query-partial"}) == 1
@@ -281,7 +281,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Jobs of a queue are not being claimed in time"
+          summary: "Jobs of a queue are not being claimed in time, or wait too long for the tables"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridQueueUnfit
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="queue-unfit"}) == 1
