@@ -241,7 +241,8 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 		op := private.Space.PatchOp(def, &s.entry, patches)
 		switch {
 		case s.entry.Version == 0 && !s.unread:
-			op = private.Space.PatchOp(def, &s.entry, nil) // it fails if a claim hides the entry
+			// This removes nothing. It fails if a claim hides the entry, and also if that claim has ended since the read.
+			op = space.Op{Code: space.OpDeleteRow, Mode: space.ModeInsert, Space: def.ID, Target: t.reader.Number, Key: s.Key}
 		case s.held, s.exists && problemOf(&s.row) != nil:
 			found.stuck[table] = string(s.Key)
 			continue
