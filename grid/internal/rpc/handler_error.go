@@ -17,14 +17,13 @@ type HandlerError struct {
 	class errorClass
 }
 
-// errorClass says what a HandlerError stands for, where its code does not.
+// errorClass says what a HandlerError stands for, where its code does not. Zero is a refusal on purpose, or whatever
+// the code says.
 type errorClass uint8
 
 const (
-	// classOfCode is a refusal on purpose, or whatever the code says.
-	classOfCode errorClass = iota
 	// classFailure is an error that the function has not meant as a refusal.
-	classFailure
+	classFailure errorClass = iota + 1
 	// classInMessage has arrived with errors of the grid in its message, or from a sender without codes: see package errcode.
 	classInMessage
 )
@@ -67,9 +66,9 @@ func (e *HandlerError) Is(target error) bool {
 	}
 	switch SentCode(e) {
 	case errcode.Refused:
-		return errors.Is(errcode.ErrRefused, target)
+		return errors.Is(target, errcode.ErrRefused)
 	case errcode.Unfit:
-		return errors.Is(errcode.ErrUnfit, target)
+		return errors.Is(target, errcode.ErrUnfit)
 	}
 	return false
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 )
 
-// tooManyPlaces is the error of a visitor whose address or login has reached its limit.
-type tooManyPlaces struct{ wait time.Duration }
+// tooManyPlacesError is the error of a visitor whose address or login has reached its limit.
+type tooManyPlacesError struct{ wait time.Duration }
 
-func (*tooManyPlaces) Error() string { return "too many places were taken" }
+func (*tooManyPlacesError) Error() string { return "too many places were taken" }
 
 // placed is a ticket, with a state of the room that knows its number.
 type placed struct {
@@ -52,7 +52,7 @@ func (v *visit) draw(s *snapshot) *placed {
 	if err == nil {
 		return p
 	}
-	if limit, reached := errors.AsType[*tooManyPlaces](err); reached {
+	if limit, reached := errors.AsType[*tooManyPlacesError](err); reached {
 		text := fmt.Sprintf("This address or login has taken too many places in the queue. Keep the cookie or the header %s between requests.", Header)
 		v.refuse(hosting.RoomTooManyTickets, http.StatusTooManyRequests, text, limit.wait)
 	} else if v.r.Context().Err() == nil {
@@ -84,7 +84,7 @@ func (v *visit) drawNumber(ctx context.Context, limited bool) (*placed, error) {
 	if limited {
 		var wait time.Duration
 		if wait, refund = v.takePlace(); wait > 0 {
-			return nil, &tooManyPlaces{wait}
+			return nil, &tooManyPlacesError{wait}
 		}
 	}
 	next, index, err := v.room.awaitRound(ctx, 1)

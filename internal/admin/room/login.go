@@ -37,7 +37,7 @@ type loginPlace struct {
 // placeOfLogin returns the place of the visitor's login. drawn is nil unless the request has drawn a number already.
 func (v *visit) placeOfLogin(s *snapshot, drawn *placed) (*placed, error) {
 	if wait := v.room.loginLookups.take(v.user); wait > 0 {
-		return nil, &tooManyPlaces{wait}
+		return nil, &tooManyPlacesError{wait}
 	}
 	// A client that leaves must not leave its claim behind.
 	ctx, cancel := roundContext(context.Background())

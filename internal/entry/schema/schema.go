@@ -25,7 +25,7 @@ const (
 	Map      Kind = "map" // an object with any names
 	Struct   Kind = "struct"
 
-	// These occur only in the plain JSON of typed routes.
+	// Int32 and the kinds after it occur only in the plain JSON of typed routes.
 	Int32      Kind = "int32"
 	WideInt    Kind = "wide-int"    // an integer, or beyond 2^53 a string
 	WideNumber Kind = "wide-number" // a number, or a string if it is infinite or an integer beyond 2^53
