@@ -15,6 +15,7 @@ var (
 	holdSeat   = processingunit.Method[hold, Order]{Unit: unitName, Name: "hold"}
 	expireHold = processingunit.Method[Order, bool]{Unit: unitName, Name: "expire"}
 	payOrder   = processingunit.Method[payment, Order]{Unit: unitName, Name: "pay"}
+	countRows  = processingunit.Service[struct{}, map[string]int64]{Unit: unitName, Name: "count"}
 )
 
 type sale struct {
@@ -53,6 +54,7 @@ func (v variant) sale() *sale {
 	}
 	expireHold.Handle(u, s.expire)
 	payOrder.Handle(u, s.pay)
+	countRows.Handle(u, s.count)
 	processingunit.Claim(u, s.payments, s.collect, processingunit.WorkOptions{FinalRefusals: true})
 	processingunit.OnDead(u, s.payments, s.cancel)
 
@@ -83,6 +85,17 @@ func (s *sale) holdWithoutSearch(_ context.Context, tx *grid.Tx, h hold) (Order,
 		return Order{}, err
 	}
 	return o, s.expiry.Set(tx, o.ID, s.unit.Grid().Wall().Add(holdTime), o)
+}
+
+// count returns the number of entries in each space, as the guide's service does. No benchmark calls it.
+func (s *sale) count(ctx context.Context, _ struct{}) (counts map[string]int64, err error) {
+	counts = map[string]int64{}
+	for name, count := range s.counters() {
+		if counts[name], err = count(ctx, nil); err != nil {
+			return nil, err
+		}
+	}
+	return counts, nil
 }
 
 // login believes any visitor.
