@@ -177,7 +177,8 @@ func (b *outbox) handOver(ctx context.Context, all []source.Rejection) (done []s
 	}
 	b.router.Do(ctx, slices.Clone(calls))
 	for i, c := range calls {
-		if c.Err = errorOf(c); c.Err == nil {
+		c.Err = errorOf(c)
+		if c.Err == nil {
 			b.announce(&all[i], jobs[i])
 		}
 		if c.Err == nil || errors.Is(c.Err, space.ErrConflict) {

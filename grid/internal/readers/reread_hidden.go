@@ -44,7 +44,8 @@ func (x *rereader) readHidden(ctx context.Context, keys [][]byte, entries []spac
 			if k == nil || !k.hidden {
 				continue
 			}
-			if k.hidden = entries[i].Version == 0; k.hidden {
+			k.hidden = entries[i].Version == 0
+			if k.hidden {
 				delayed := space.Op{Code: space.OpReadJobs, Space: x.def.ID, Key: key, Target: uint64(space.JobDelayed)}
 				running := delayed
 				running.Target = uint64(space.JobRunning)

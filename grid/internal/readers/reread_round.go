@@ -147,7 +147,8 @@ func (w *waitingKeys) judge(def *space.Definition, e *space.Entry, found *source
 	v = &verdict{key: key, waiting: k, watermark: found.Watermarks[k.partition].Seq}
 	row, exists := found.Rows[key]
 	changed := e.Version > v.watermark
-	if k.judged = e.Version; e.Version == 0 {
+	k.judged = e.Version
+	if e.Version == 0 {
 		k.judged = k.corrected
 	}
 	switch record := found.Records[key]; {
