@@ -52,7 +52,21 @@ type Constraint struct {
 	Unchecked string
 	// Partial says why the database may refuse a write that has passed the grid's check, as a clause.
 	Partial string
+	// On has the writes that the database may refuse for it. Zero stands for Inserts and Updates.
+	On Writes
+	// NullPasses says that an insert or an update satisfies it if one of Fields is null then.
+	NullPasses bool
 }
+
+// Writes is a set of kinds of writes to a table.
+type Writes uint8
+
+// Updates stands for those that change one of a constraint's Fields, or for all if it has none.
+const (
+	Inserts Writes = 1 << iota
+	Updates
+	Deletes
+)
 
 // Constrain returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which
 // those are Unchecked that a space cannot take. Unique constraints get room first, then foreign keys, then checks. It is pure.
