@@ -49,6 +49,10 @@ write are counted on stderr and do not affect the exit status.`,
 // flush waits for a sink, and fails if it does not get everything, or refuses some of
 // it.
 func (a *app) flush(ctx context.Context, g *grid.Grid, sink string) error {
+	// The member that this process has dialed may not have heard of a resume yet. Without a quorum, its state is the best there is.
+	if slices.ContainsFunc(g.Sinks(), func(s grid.SinkDefinition) bool { return s.Name == sink && s.Paused }) {
+		_ = engine.Router(g).Agree(ctx)
+	}
 	if l := lineOf(ctx, g, sink); l != nil && l.paused {
 		if l.backlog > 0 {
 			return a.unfinished(l)

@@ -185,10 +185,11 @@ type inspector struct{ n *localNode }
 // statusView returns an error if a group is too busy to be inspected, together with the rest of the
 // view.
 func (in inspector) statusView(ctx context.Context) (_ *statusView, busy error) {
+	refreshed := in.n.Refreshed.Load() // before the state, which must be at least as new
 	s := in.n.Cluster.State()
 	v := &statusView{
 		Member: in.n.ID, Incarnation: in.n.Incarnation, Boot: in.n.Boot, Cluster: s.Cluster, Version: s.Version,
-		Formed: s.Formed(), Ready: s.Formed(), Addr: in.n.Addr(), Wall: in.n.cfg.Wall(), Groups: []groupView{},
+		Formed: s.Formed(), Ready: s.Formed() && refreshed, Addr: in.n.Addr(), Wall: in.n.cfg.Wall(), Groups: []groupView{},
 	}
 	if in.n.spill != nil {
 		v.SpillBytes = in.n.spill.Bytes()

@@ -19,7 +19,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/pubsub"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
-	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 	"github.com/spacegrid/spacegrid/internal/sys/pace"
 	"github.com/spacegrid/spacegrid/internal/sys/stack"
@@ -166,6 +165,7 @@ func (n *localNode) open(ctx context.Context) error {
 	n.wg.Go((&replicaReconciler{n: n}).run)
 	n.wg.Go(func() { runMembershipController(n) })
 	n.wg.Go((&storeSweeper{n: n}).run)
+	n.wg.Go(func() { _ = n.AwaitRefresh(n.Ctx) }) // for the status; it fails only when the member closes
 	n.wg.Go(n.views.Run)
 	n.wg.Go(n.resolve)
 	n.wg.Go(n.watchClocks)
@@ -206,15 +206,10 @@ func (n *localNode) Ready(ctx context.Context) error {
 		}
 	}
 	// A member that was away must catch up on the control state to know the current spaces.
-	for wait := backoff.Min; ; wait = backoff.Next(wait) {
-		err := n.Refresh(ctx)
-		if err == nil {
-			return nil
-		}
-		if !backoff.Pause(ctx, wait) {
-			return fmt.Errorf("cluster: this member does not know what the cluster has decided meanwhile: %w", err)
-		}
+	if err := n.AwaitRefresh(ctx); err != nil {
+		return fmt.Errorf("cluster: this member does not know what the cluster has decided meanwhile: %w", err)
 	}
+	return nil
 }
 
 // replicaOf returns this member's replica of a group, or nil if it has none or it is quarantined.

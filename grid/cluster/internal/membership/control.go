@@ -35,6 +35,9 @@ type ControlPlane struct {
 	States      wake.Notifier // signals a change of the control state
 	consent     bootstrapVote
 	CaughtUp    atomic.Bool // the state has been up to date at least once since the start
+	// Refreshed is set by the first successful Refresh. Before that, a restarted member may have an older state than it has had
+	// before, because raft does not sync its commit index.
+	Refreshed atomic.Bool
 
 	// Problems to show in the status.
 	Unformed atomic.Pointer[string] // why this member does not form a cluster
@@ -239,7 +242,20 @@ func (cp *ControlPlane) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cp.Reach(ctx, version)
+	if err := cp.Reach(ctx, version); err != nil {
+		return err
+	}
+	cp.Refreshed.Store(true)
+	return nil
+}
+
+// AwaitRefresh retries Refresh until it succeeds or ctx ends.
+func (cp *ControlPlane) AwaitRefresh(ctx context.Context) error {
+	for wait := backoff.Min; ; wait = backoff.Next(wait) {
+		if err := cp.Refresh(ctx); err == nil || !backoff.Pause(ctx, wait) {
+			return err
+		}
+	}
 }
 
 // Agree is like Refresh, but wraps a failure in ErrUnavailable, for callers that cannot proceed
