@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -23,13 +24,17 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 	ctx = withTrace(ctx, call)
 	traced := tracing.NewCall(ctx, call.Unit, call.Handler, string(h.n.ID))
 	defer traced.End()
+	catalog := &scatterCatalog{ctx: ctx, n: h.n}
 	answer, err := runner.RunScatter(traced.BeginAttempt(ctx), call.Unit, call.Handler, call.Body, &q, func(ctx context.Context, id space.PartitionID) (*scatter.Snapshot, error) {
-		return h.scatterSnapshot(ctx, l, id)
+		return h.scatterSnapshot(ctx, l, id, catalog)
 	})
 	traced.EndAttempt(rpc.ErrorType(err))
 	// A refusal may rest on stale data too.
 	if stale := h.confirm(ctx, l); stale != nil {
 		return nil, stale
+	}
+	if unsure := catalog.unsure.Load(); unsure != nil {
+		return nil, *unsure
 	}
 	if err != nil {
 		return nil, err
@@ -39,7 +44,7 @@ func (h *groupReplica) scatter(ctx context.Context, l *leadership, call *Invocat
 
 // scatterSnapshot cuts a partition between two commands. It returns nil if the partition has left the
 // group. Leases and claims that are due on the leader's clock are expired first, through the log.
-func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id space.PartitionID) (s *scatter.Snapshot, err error) {
+func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id space.PartitionID, catalog scatter.Catalog) (s *scatter.Snapshot, err error) {
 	if err := h.awaitMatches(ctx, []space.PartitionID{id}, 0, nil, nil); err != nil {
 		if h.FSM.Partition(id) == nil {
 			err = nil
@@ -54,7 +59,7 @@ func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id sp
 		}
 		next := p.NextDeadline()
 		if due = !due && next != space.Never && next <= l.Now(id); !due {
-			s = scatter.Take(p.Partition, scatterCatalog{ctx, h.n}, spaces)
+			s = scatter.Take(p.Partition, catalog, spaces)
 		}
 	}
 	if err = h.Inspect(ctx, cut); err == nil && due {
@@ -72,22 +77,27 @@ func (h *groupReplica) scatterSnapshot(ctx context.Context, l *leadership, id sp
 type scatterCatalog struct {
 	ctx context.Context
 	n   *localNode
+	// unsure says why a space that was not found may exist after all. It replaces the answer.
+	unsure atomic.Pointer[error]
 }
 
-func (c scatterCatalog) Partitions() int { return len(c.n.Cluster.State().Table) }
+func (c *scatterCatalog) Partitions() int { return len(c.n.Cluster.State().Table) }
 
-func (c scatterCatalog) Definition(name string) *space.Definition {
-	def, ok := c.n.Cluster.State().Space(name)
-	if !ok && c.n.Agree(c.ctx) == nil { // the state may be stale
-		def, ok = c.n.Cluster.State().Space(name)
+func (c *scatterCatalog) Definition(name string) *space.Definition {
+	if def, ok := c.n.Cluster.State().Space(name); ok {
+		return def
 	}
-	if !ok {
-		return nil
+	err := c.n.Refresh(c.ctx) // the state may be stale
+	if def, ok := c.n.Cluster.State().Space(name); ok {
+		return def
 	}
-	return def
+	if err != nil {
+		c.unsure.Store(new(rpc.UnsureOfSpace(name, err)))
+	}
+	return nil
 }
 
-func (c scatterCatalog) Dropped(id space.ID) bool {
+func (c *scatterCatalog) Dropped(id space.ID) bool {
 	s := c.n.Cluster.State()
 	_, exists := s.SpaceByID(id)
 	return !exists && id <= s.LastSpace

@@ -129,6 +129,12 @@ func WithoutDoubt(err error) error {
 	return err
 }
 
+// UnsureOfSpace is the error of a run that has not found a space, on a member that could not refresh its control state.
+// The call has had no effect, and can be retried.
+func UnsureOfSpace(name string, cause error) error {
+	return fmt.Errorf("%w: this member does not know space %q, and cannot ask whether it exists: %s", ErrUnavailable, name, cause.Error())
+}
+
 // Error codes on the wire.
 const (
 	errNotLeader      uint16 = 1

@@ -22,6 +22,6 @@
 //
 // A follower may run a call too, and leaves it to the leader if it meets contention (follower.go).
 //
-// The package reaches raft and the partitions only through [Leader]. Its tests need a running member,
+// The package reaches raft and the partitions only through [Leader]. Most of its tests need a running member,
 // so they are in package cluster (hotkey_test.go, hotkey_batch_test.go).
 package hotkey

@@ -36,6 +36,9 @@ func (sc *Scheduler) attempt(q *queuedCall, v *View) (ops []space.Op, err error)
 		ops, err = sc.cfg.Invoke(q.trace.BeginAttempt(q.ctx), q.call, v)
 		q.trace.EndAttempt(rpc.ErrorType(err))
 	}
+	if v.unsure != nil {
+		return nil, v.unsure
+	}
 	for i := 0; !v.spans && i < len(ops); i++ {
 		ops[i].Home = q.call.Partition
 	}

@@ -38,6 +38,8 @@ type View struct {
 	scratch                     []space.Op
 	predicted                   []prediction
 	run                         *markedRun // set by Predict
+	// unsure says why a space that the handler has not found may exist after all. It replaces the result of the run.
+	unsure error
 }
 
 func (sc *Scheduler) newView(l viewReader, home Partition, q *queuedCall, at time.Time) *View {
@@ -75,10 +77,12 @@ func (v *View) Definition(name string) *space.Definition {
 		}
 	}
 	// Do not fail the call only because this member's control state is stale.
-	if v.sc.cfg.Refresh(v.ctx) == nil {
-		if def, ok := v.sc.cfg.State().Space(name); ok {
-			return def
-		}
+	err := v.sc.cfg.Refresh(v.ctx)
+	if def, ok := v.sc.cfg.State().Space(name); ok {
+		return def
+	}
+	if err != nil {
+		v.unsure = rpc.UnsureOfSpace(name, err)
 	}
 	return nil
 }
