@@ -9,7 +9,8 @@ import (
 )
 
 // countedItems is small, so that sales meet at the same rows. SQL changes the column other of the even ones, and sales the
-// column note of the odd ones, so that only bounds and refusals reject.
+// column note of the odd ones, so that only bounds and refusals reject. For the same reason, SQL changes the column cap of the
+// odd ones only if it is the limit of a bound.
 const countedItems = 6
 
 // Counted is a shared table of items with two counters, a and b, and a table of orders. It draws sales and SQL's writes, and
@@ -193,6 +194,9 @@ func (c *Counted) NextOfficeWrite(r *CountedRound) (w OfficeWrite, writes bool) 
 	w = OfficeWrite{Addition: c.drawAddition(), Uncap: c.percent(3)}
 	if w.Relabels = w.Item%2 == 0 && c.percent(30); c.percent(30) {
 		w.Restock = c.IntN(41) - 20
+	}
+	if w.Item%2 == 1 && !slices.ContainsFunc(c.Bounds, func(b Bound) bool { return b.Upper }) {
+		w.Restock, w.Uncap = 0, false
 	}
 	return w, true
 }
