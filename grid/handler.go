@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/checked"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -151,7 +152,8 @@ func (h *handlerRegistry) Invoke(ctx context.Context, call *cluster.Invocation, 
 		return nil, ErrUnknownHandler
 	}
 	view := v.(leaderView)
-	if handler.needsTransact(call, view.Level()) { // it was registered after the call arrived, or the level has risen since
+	facts := callroute.Facts{Level: view.Level(), Retry: call.Repeat, Handler: handler.profile()}
+	if facts.NeedsTransact() { // it was registered after the call arrived, or the level has risen since
 		return nil, fmt.Errorf("%w: unit %s is being deployed", ErrUnavailable, call.Unit)
 	}
 	ops, err := handler.invoke(ctx, call, view)

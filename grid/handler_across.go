@@ -37,27 +37,6 @@ const (
 	recordMargin = cluster.DefaultTimeout + 2*cluster.TxnTime
 )
 
-// needsTransact reports whether a call must not commit as a command of its group. From LevelMethods on that holds for a
-// retry: an earlier attempt may have run in Transact, where only the deduplication record tells.
-func (h *hostedHandler) needsTransact(call *cluster.Invocation, level space.Level) bool {
-	if level < space.LevelMethods {
-		return h.Across
-	}
-	return call.Repeat && h.route != nil
-}
-
-// Across reports whether a call whose home has the given level skips the memory of its group.
-func (h *handlerRegistry) Across(call *cluster.Invocation, level space.Level) bool {
-	handler := h.find(call)
-	return handler != nil && (handler.needsTransact(call, level) || handler.skipsGroup(call))
-}
-
-// skipsGroup reports whether a call is likely to use several groups. It does not try the memory of its group while its key has a
-// queue on this member: that would open a second queue, and each would have to wait for the locks of the other.
-func (h *hostedHandler) skipsGroup(call *cluster.Invocation) bool {
-	return h.route != nil && h.route.group.missing() && (h.route.group.skips() || h.g.keyQueues.HasKey(string(call.Key)))
-}
-
 // InvokeAcross runs such a call, and returns the operations of its response. left is the time until the
 // call's identity expires. The handler runs on a goroutine of the pool, so that one which hangs blocks nobody.
 func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error) {
@@ -69,9 +48,6 @@ func (h *handlerRegistry) InvokeAcross(ctx context.Context, call *cluster.Invoca
 func (h *handlerRegistry) TryAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error) {
 	return h.invokeAcross(ctx, call, left, pool, true)
 }
-
-// Hosts reports whether the handler of a call is registered.
-func (h *handlerRegistry) Hosts(call *cluster.Invocation) bool { return h.find(call) != nil }
 
 func (h *handlerRegistry) invokeAcross(ctx context.Context, call *cluster.Invocation, left time.Duration, pool *stack.Pool, onFollower bool) ([]space.Op, error) {
 	handler, g := h.find(call), h.grid.Load()

@@ -45,7 +45,7 @@ type offloadSource interface {
 	reach(p space.PartitionID) bool
 }
 
-func (s *groupSource) contended() bool { return s.view.Queued() || s.confined() }
+func (s *groupSource) contended() bool { return s.view.Delays() || s.confined() }
 
 func (s *groupSource) peek(id space.ID, key []byte) (e space.Entry, present, known bool) {
 	if s.member.together(id) {

@@ -3,8 +3,9 @@ package grid
 import (
 	"errors"
 	"sync/atomic"
-	"time"
 
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 )
 
@@ -17,17 +18,10 @@ const (
 	probeEvery = 32
 )
 
-// longRun is the time from which a run is worth passing on to another member. maxLongRuns bounds the counter of those.
-const (
-	longRun     = 50 * time.Microsecond
-	maxLongRuns = 16
-)
-
 // handlerRoute predicts the route of a handler's next call on this member.
 type handlerRoute struct {
 	group, routed routePredictor
-	// long is a saturating counter, which rises with each long run and falls with each short one.
-	long atomic.Int32
+	meter         callroute.Meter
 }
 
 // routePredictor predicts whether a call can commit on one route. Concurrent calls may lose an update, which does no harm.
@@ -58,17 +52,40 @@ func (r *handlerRoute) countInGroup(err error) {
 	}
 }
 
-// countRun records how long a run took. r may be nil.
-func (r *handlerRoute) countRun(took time.Duration) {
+// lengths returns the meter of the handler's runs, which is nil if r is.
+func (r *handlerRoute) lengths() *callroute.Meter {
 	if r == nil {
-		return
+		return nil
 	}
-	if long := r.long.Load(); took >= longRun && long < maxLongRuns {
-		r.long.Store(long + 1)
-	} else if took < longRun && long > 0 {
-		r.long.Store(long - 1)
-	}
+	return &r.meter
 }
 
-// runsLong reports whether most of the recent runs were long. r may be nil.
-func (r *handlerRoute) runsLong() bool { return r != nil && r.long.Load() >= maxLongRuns/2 }
+// Profile returns what is known of the handler of a call, and its meter.
+func (h *handlerRegistry) Profile(call *cluster.Invocation) (callroute.Handler, *callroute.Meter) {
+	handler := h.find(call)
+	if handler == nil {
+		return callroute.Handler{Length: callroute.Long}, nil
+	}
+	known, r := handler.profile(), handler.route
+	if r != nil {
+		// While the key has a queue in Transact, a call joins that. Otherwise the memory of its group would open a second
+		// queue, and each would have to wait for the locks of the other.
+		queued := handler.g.keyQueues.HasKey(string(call.Key))
+		known.LeavesGroup = r.group.missing() && (r.group.skips() || queued)
+		known.LeavesRouted = queued || r.routed.skips()
+	}
+	return known, r.lengths()
+}
+
+// profile is the part of Profile that predicts no route.
+func (h *hostedHandler) profile() callroute.Handler {
+	return callroute.Handler{Length: h.route.lengths().Length(), Hosted: true, Confined: h.route == nil, Across: h.Across}
+}
+
+// LengthOf returns the length of the recent runs of a call's handler.
+func (h *handlerRegistry) LengthOf(call *cluster.Invocation) callroute.Length {
+	if handler := h.find(call); handler != nil {
+		return handler.route.lengths().Length()
+	}
+	return callroute.Long
+}

@@ -40,7 +40,7 @@ type routedCall struct {
 // call has had no effect. The handler runs on a goroutine of the pool, so that one which hangs blocks nobody.
 func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invocation, pool *stack.Pool) ([]byte, error) {
 	handler := h.find(call)
-	if handler == nil || !handler.mayRoute(call) {
+	if handler == nil || handler.route == nil || int(call.Partition) >= len(handler.g.unguarded.State().Table) {
 		return nil, rpc.ErrLeaderOnly
 	}
 	ctx, cancel := router.Bounded(access.With(ctx, nil))
@@ -59,19 +59,6 @@ func (h *handlerRegistry) InvokeRouted(ctx context.Context, call *cluster.Invoca
 	case <-ctx.Done():
 		return nil, rpc.Indeterminate(context.Cause(ctx))
 	}
-}
-
-// RunsLong reports whether the recent runs of a call's handler were long.
-func (h *handlerRegistry) RunsLong(call *cluster.Invocation) bool {
-	handler := h.find(call)
-	return handler != nil && handler.route.runsLong()
-}
-
-// mayRoute reports whether a call can be routed, and is likely to commit then.
-func (h *hostedHandler) mayRoute(call *cluster.Invocation) bool {
-	s := h.g.unguarded.State()
-	return h.route != nil && s.Level >= space.LevelGroups && int(call.Partition) < len(s.Table) &&
-		!h.g.keyQueues.HasKey(string(call.Key)) && !h.route.routed.skips()
 }
 
 // commit runs the handler until a run has committed.

@@ -127,7 +127,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 	response, err = h.serve(tx)
 	late := limit != nil && !limit.Stop()
 	took := h.task.End(begun, late)
-	h.route.countRun(took)
+	h.route.lengths().CountRun(took)
 	if tx.countRun(took, err); !tx.handler.onWorker {
 		tx.countAttempt()
 	}

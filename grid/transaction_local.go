@@ -24,8 +24,9 @@ import (
 type leaderView interface {
 	cluster.View
 	groupReader
-	// Queued reports whether other calls wait for this run.
+	// Queued reports whether later calls read the writes of this run, and Delays whether any calls wait for it.
 	Queued() bool
+	Delays() bool
 	// Room returns an empty slice to which the operations of the run may be appended.
 	Room() []space.Op
 	// Abandon answers the call while its handler still runs. Any goroutine may call it.

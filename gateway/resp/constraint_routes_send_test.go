@@ -52,10 +52,9 @@ var writeRoutes = map[string]writeRoute{
 	"handler, in `Transact`":        {groups: 3, counts: true, send: concurrently(12, calls(txnWork{Counts: true, Spreads: true}))},
 	"handler, routed":               {groups: 3, send: inTurn(calls(txnWork{Spreads: true}))},
 	"method, on a worker":           {groups: 1, workers: true, send: concurrently(24, calls(txnWork{Takes: 5 * time.Millisecond}))},
-	"handler, on a follower":        {groups: 1, send: concurrently(writesPerKind, calls(txnWork{Takes: time.Millisecond}))},
-	"handler, alone":                {groups: 1, send: inTurn(calls(txnWork{}))},
-	"handler, queued on the leader": {groups: 1, counts: true, send: concurrently(12, calls(txnWork{Counts: true}))},
-	"handler, in a call batch":      {groups: 1, counts: true, send: concurrently(writesPerKind, calls(txnWork{Counts: true}))},
+	"handler, in a lane":            {groups: 1, send: concurrently(writesPerKind, calls(txnWork{}))},
+	"handler, alone":                {groups: 1, send: concurrently(writesPerKind, calls(txnWork{Takes: time.Millisecond}))},
+	"handler, queued on the leader": {groups: 1, counts: true, send: concurrently(writesPerKind, calls(txnWork{Counts: true}))},
 
 	"scripts and `MULTI`s of a pipeline":                 {groups: 3, counts: true, send: (*routeRun).sendPipeline},
 	"script, `MULTI` or multi-step command, in the port": {groups: 3, counts: true, send: sendsToPort(countingCommands)},

@@ -32,31 +32,6 @@ func newHotKeyScheduler(h *groupReplica) *hotkey.Scheduler {
 	})
 }
 
-// invoke runs a handler call and returns the reply of its command. See [hotkey.Scheduler.Invoke].
-func (h *groupReplica) invoke(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
-	if !h.n.inTransact(p, call) {
-		if reply, err := h.hotKeys.Invoke(ctx, &l.hotKeys, p, call); !errors.Is(err, rpc.ErrOtherGroup) {
-			return reply, err
-		}
-	}
-	return h.invokeOutside(ctx, l, p, call)
-}
-
-// enqueueCall queues a handler call without blocking. See [hotkey.Scheduler.Enqueue].
-func (h *groupReplica) enqueueCall(ctx context.Context, l *leadership, call *Invocation, answer func(Outcome)) bool {
-	p := h.FSM.Partition(call.Partition)
-	return p != nil && !h.n.inTransact(p, call) && h.hotKeys.Enqueue(ctx, &l.hotKeys, call, func(out Outcome) {
-		if out.Err == nil || !errors.Is(out.Err, rpc.ErrOtherGroup) {
-			answer(out)
-			return
-		}
-		go func() {
-			reply, err := h.invokeOutside(ctx, l, p, call)
-			answer(Outcome{Reply: reply, Err: err})
-		}()
-	})
-}
-
 // hotKeyLeader implements [hotkey.Leader] for one term of a replica. It is a field of the leadership,
 // so its address identifies the term and a call need not allocate one.
 type hotKeyLeader struct {

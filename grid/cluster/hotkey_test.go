@@ -293,7 +293,7 @@ func TestWhoStandsInLineIsReleased(t *testing.T) {
 		h := x.n.replicaOf(1)
 		start := time.Now()
 		x.wg.Go(func() {
-			_, err := h.invoke(t.Context(), h.serving(), h.FSM.Partition(0), &Invocation{Key: []byte("hot")})
+			_, err := x.n.Invoke(t.Context(), 1, Invocation{Key: []byte("hot")})
 			if !errors.As(err, new(*NotLeaderError)) || time.Since(start) != 0 {
 				t.Errorf("after %v: %v", time.Since(start), err)
 			}

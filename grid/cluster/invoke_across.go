@@ -8,6 +8,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -20,8 +21,11 @@ var errHomeMoved = errors.New("cluster: the call has committed, and the partitio
 // acrossInvoker is an Invoker that can also run a handler in a transaction of its own, which it commits through the
 // member's router. That reaches other groups, and the call may share that commit with others.
 type acrossInvoker interface {
-	// Across reports whether a call whose home has the given level should run in that way from the start.
-	Across(call *Invocation, level space.Level) bool
+	// Profile returns what is known of the handler of a call, and its meter, which may be nil. Each call of it counts as a
+	// call of the handler that the predictions apply to.
+	Profile(call *Invocation) (callroute.Handler, *callroute.Meter)
+	// LengthOf returns only the handler's length.
+	LengthOf(call *Invocation) callroute.Length
 	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the call's
 	// identity expires, which is five seconds after the caller's deadline.
 	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)
@@ -30,25 +34,14 @@ type acrossInvoker interface {
 	// InvokeRouted runs the first attempt of a call with the reads of the member's router, and commits it through that
 	// under the call's identity. It returns rpc.ErrLeaderOnly if the call has had no effect, and needs a queue.
 	InvokeRouted(ctx context.Context, call *Invocation, pool *stack.Pool) ([]byte, error)
-	// RunsLong reports whether the runs of a call's handler take long enough to be worth passing on.
-	RunsLong(call *Invocation) bool
-	// Hosts reports whether the handler of a call is registered.
-	Hosts(call *Invocation) bool
 }
 
 // acrossFunc is InvokeAcross or TryAcross.
 type acrossFunc func(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)
 
-// inTransact reports whether a call skips the scheduler of its group.
-func (n *localNode) inTransact(home *group.Hosted, call *Invocation) bool {
-	return n.ext.across != nil && n.ext.across.Across(call, home.Level())
-}
-
-// invokeOutside runs a call that has had no effect in this attempt, outside the scheduler of its group. An earlier attempt
-// may have committed under the call's identity, which leaves no deduplication record. So a retry first closes that identity,
-// which also tells whether it has.
-func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
-	ctx = withTrace(ctx, call)
+// invokeInTransact is the leader's route Transact. An earlier attempt may have committed under the call's identity, which leaves
+// no deduplication record. So a retry first closes that identity, which also tells whether it has.
+func (h *groupReplica) invokeInTransact(ctx context.Context, l *leadership, p *group.Hosted, call *Invocation) ([]byte, error) {
 	if call.Repeat {
 		reply, err := hotkey.Fence(ctx, &l.hotKeys, call)
 		if err == nil && reply != nil {
@@ -60,8 +53,6 @@ func (h *groupReplica) invokeOutside(ctx context.Context, l *leadership, p *grou
 		if reply != nil {
 			return reply, nil
 		}
-	} else if reply, err := h.n.ext.across.InvokeRouted(ctx, call, &h.n.handlers); !errors.Is(err, rpc.ErrLeaderOnly) {
-		return reply, err
 	}
 	return h.n.invokeAcross(ctx, h.n.ext.across.InvokeAcross, l.Now(call.Partition), p, call)
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
@@ -190,6 +191,9 @@ func (c *meteredService) Usher(ctx context.Context, g GroupID, call *Invocation,
 	}
 	return queued
 }
+
+// LengthOf implements rpc.Usher.
+func (c *meteredService) LengthOf(call *Invocation) callroute.Length { return c.n.lengthOf(call) }
 
 // Control counts a change of spaces, sinks or members.
 func (c *meteredService) Control(ctx context.Context, command Command) (Reply, error) {

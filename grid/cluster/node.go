@@ -147,7 +147,7 @@ func (n *localNode) open(ctx context.Context) error {
 	n.router = NewRouter(RouterConfig{Topology: n.Topology(), Self: n.ID, Local: &n.front, Peek: n.peek, Dial: n.DialMember})
 	router.ReadFromReplicas(n.router, n.readReplicas)
 	router.SpeculateOnReplicas(n.router, n.readSpeculative, commitNotices{n})
-	router.SpreadOnlyIf(n.router, n.runsLong)
+	router.MeasureLocally(n.router, n.lengthOf)
 	n.front = router.Forwarder{Service: n, Router: n.router, HasCopy: n.hasCopy}
 	n.views = newMemberViews(n)
 	n.cuts = cuts.NewServer(n.Ctx, n.ID, nodeOfMember{n}, snapshotCluster(n.router, n))

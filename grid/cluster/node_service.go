@@ -10,7 +10,6 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/follow"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
-	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -411,42 +410,6 @@ func (n *localNode) Follow(ctx context.Context, req FollowRequest, send func(Fol
 		}
 	}
 	return follow.Serve(ctx, nodeOfMember{n}, req, send)
-}
-
-func (n *localNode) Invoke(ctx context.Context, g GroupID, call Invocation) ([]byte, error) {
-	if err := n.refuseSealed(); err != nil {
-		return nil, err
-	}
-	a, err := enterCall(ctx, n.monitor.Admission, &call, false)
-	if err != nil {
-		return nil, err
-	}
-	defer a.leave(ctx)
-	if g&rpc.OnFollower != 0 {
-		return n.invokeOnFollower(ctx, g&^rpc.OnFollower, &call)
-	}
-	if n.passesOn(g, &call) {
-		return router.PassOn(ctx, n.router, g, &call, func() ([]byte, error) { return n.invokeOnLeader(ctx, g, &call) })
-	}
-	return n.invokeOnLeader(ctx, g, &call)
-}
-
-func (n *localNode) invokeOnLeader(ctx context.Context, g GroupID, call *Invocation) ([]byte, error) {
-	h, l, err := n.leading(g)
-	if err != nil {
-		return nil, err
-	}
-	p := h.FSM.Partition(call.Partition)
-	if p == nil {
-		return nil, &NotLeaderError{Group: g}
-	}
-	if n.cfg.Handlers == nil {
-		return nil, ErrUnknownHandler
-	}
-	if len(call.Scatter) > 0 {
-		return h.scatter(ctx, l, call)
-	}
-	return h.invoke(ctx, l, p, call)
 }
 
 func (n *localNode) Control(ctx context.Context, c Command) (Reply, error) {

@@ -11,13 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/meter"
 )
 
-// loners is how many calls for one key a client has under way before the next joins a party.
-const loners = 16
+// loners is how many calls a client has under way before the next joins a party.
+const loners = callroute.MinCalls - 1
 
 // threeAt starts three members with one partition at a level, and returns them, the leader, and a
 // client that has found it.
@@ -62,10 +63,10 @@ func (x *queueing) inLine() (all, ushered int) {
 	return q.Calls, q.Enqueued
 }
 
-// A crowd comes in parties from LevelParties on, and not before: a member may be of a program that
+// A crowd comes in parties from LevelIndexChecks on, and not before: a member may be of a program that
 // knows none. Either way each call takes effect once, and is counted once.
 func TestACrowdComesInParties(t *testing.T) {
-	for level, want := range map[space.Level]int{space.LevelParties - 1: 0, space.LevelParties: 500} {
+	for level, want := range map[space.Level]int{space.LevelIndexChecks - 1: 0, space.LevelIndexChecks: 500} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				_, x, got := crowded(t, level, &turnstile{})
@@ -87,7 +88,7 @@ func TestACrowdComesInParties(t *testing.T) {
 // A client has hardly more calls in a line than one connection carries. The others wait, and are not refused.
 func TestPartiesDoNotFillALine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, x, got := crowded(t, space.LevelParties, &turnstile{})
+		_, x, got := crowded(t, space.LevelIndexChecks, &turnstile{})
 		x.throng(3*rpc.MaxParty, got)
 		if all, _ := x.inLine(); all != loners+rpc.MaxParty {
 			t.Errorf("%d calls stand in line", all)
@@ -100,14 +101,15 @@ func TestPartiesDoNotFillALine(t *testing.T) {
 // Nobody in a party waits for the answer of a handler that takes long, which is served all the same.
 func TestAPartyDoesNotWaitForItsSlowest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, x, _ := crowded(t, space.LevelParties, &turnstile{during: func(_ context.Context, call *Invocation) {
+		_, x, _ := crowded(t, space.LevelIndexChecks, &turnstile{during: func(_ context.Context, call *Invocation) {
 			if string(call.Body) == "slow" {
 				time.Sleep(2 * time.Second)
 			}
 		}})
 		start := time.Now()
 		var places []int
-		err := x.send(t.Context(), []string{"", "slow", ""}, func(at int, out Outcome) {
+		err := x.send(t.Context(), []string{"", "slow", ""}, func(a *rpc.Answer) {
+			at, out := a.Place, a.Outcome
 			if slow := time.Since(start) > time.Second; out.Err != nil || space.Aborted(out.Reply) || slow != (at == 1) {
 				t.Errorf("call %d, after %v: %v", at, time.Since(start), out.Err)
 			}
@@ -124,7 +126,7 @@ func TestAPartyDoesNotWaitForItsSlowest(t *testing.T) {
 }
 
 // send sends one party, of calls with these bodies.
-func (x *queueing) send(ctx context.Context, bodies []string, answer func(int, Outcome)) error {
+func (x *queueing) send(ctx context.Context, bodies []string, answer func(*rpc.Answer)) error {
 	svc, err := x.r.Member(ctx, x.n.ID)
 	if err != nil {
 		return err
@@ -135,7 +137,7 @@ func (x *queueing) send(ctx context.Context, bodies []string, answer func(int, O
 		party.Add(1, &Invocation{
 			Key: []byte("hot"), Body: []byte(body), History: p.History(), Session: 7, Sequence: uint64(i + 1), Acked: 1,
 			Deadline: x.n.replicaOf(1).serving().Now(0).Add(time.Minute),
-		})
+		}, time.Minute)
 	}
 	return party.Send(ctx, svc.(*rpc.Remote), answer)
 }
@@ -145,7 +147,7 @@ func TestCallersLeaveAParty(t *testing.T) {
 	for _, stay := range []int{0, 50} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &turnstile{}
-			_, x, _ := crowded(t, space.LevelParties, c)
+			_, x, _ := crowded(t, space.LevelIndexChecks, c)
 			ctx, cancel := context.WithCancel(t.Context())
 			start, runs := time.Now(), c.runs.Load()
 			for i := range 50 {
@@ -176,11 +178,37 @@ func TestCallersLeaveAParty(t *testing.T) {
 	}
 }
 
+// A call whose caller has run out of time does not run, although others keep its party's request open.
+func TestCallsOfAPartyKeepTheirDeadlines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &turnstile{}
+		_, x, got := crowded(t, space.LevelIndexChecks, c)
+		ctx, cancel := context.WithTimeout(t.Context(), held50/2)
+		defer cancel()
+		for range 50 {
+			x.wg.Go(func() {
+				if _, err := pass(ctx, x.r, "hot"); !errors.Is(err, ErrIndeterminate) {
+					t.Errorf("a caller without time is told: %v", err)
+				}
+			})
+			x.wg.Go(func() {
+				n, _ := pass(t.Context(), x.r, "hot")
+				got.add(n)
+			})
+		}
+		x.wg.Wait()
+		got.once(t)
+		if v, _ := read(t, x.r, defaultSpace(t, x.r), "hot"); v != fmt.Sprint(1+loners+50) {
+			t.Errorf("the entry is %s", v)
+		}
+	})
+}
+
 // The leader dies while it serves a party: each call takes effect once, there or at the next one.
 func TestAPartyOutlivesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &turnstile{during: func(context.Context, *Invocation) { time.Sleep(time.Millisecond) }}
-		g, x, got := crowded(t, space.LevelParties, c)
+		g, x, got := crowded(t, space.LevelIndexChecks, c)
 		x.throng(300, got)
 		time.Sleep(held50 + 150*time.Millisecond)
 		g.crash(string(x.n.ID))
@@ -195,7 +223,7 @@ func TestAPartyOutlivesItsLeader(t *testing.T) {
 // The answers to a party are lost: its calls have them when they come again, and no second effect.
 func TestAPartyLosesItsAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, x, got := crowded(t, space.LevelParties, &turnstile{})
+		g, x, got := crowded(t, space.LevelIndexChecks, &turnstile{})
 		x.throng(300, got)
 		g.net.CutOneWay(string(x.n.ID), "client")
 		time.Sleep(2 * held50)
@@ -213,7 +241,7 @@ func TestAPartyLosesItsAnswers(t *testing.T) {
 func TestACrowdWithoutALineGoesOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running, most atomic.Int32
-		_, _, client := threeAt(t, space.LevelParties, &turnstile{
+		_, _, client := threeAt(t, space.LevelIndexChecks, &turnstile{
 			refuse: func(*Invocation, int) error { return errors.New("closed") },
 			during: func(context.Context, *Invocation) {
 				running.Add(1)

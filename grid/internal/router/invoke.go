@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -15,6 +16,8 @@ type pendingInvocation struct {
 	rpc.Invocation
 	group control.GroupID
 	call  Call // the state of its command
+	// bucket is the hash of its handler. It is set from callroute.MinCalls on.
+	bucket int
 }
 
 // begin assigns the identity to the call if ok is true, and returns ok.
@@ -58,22 +61,38 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	if span := r.startSpan(ctx, &x.Invocation); span != nil {
 		defer func() { tracing.End(span, x.call.errorType()) }()
 	}
-	load := r.keyLoads.of(key)
-	load.calls.Add(1)
-	defer load.calls.Add(-1)
-	r.followers.inProgress.Add(1)
-	defer r.followers.inProgress.Add(-1)
-	if r.invokeOnFollower(ctx, &x, load) {
-		return x.call.Reply, x.call.Err
-	}
-	if x.call.begun { // the follower's attempt may have taken effect, so the identity must stay
-		r.invokeAlone(ctx, &x, "", nil)
-	} else if out, asked := r.invokeBatched(ctx, &x, load); errors.Is(out.Err, rpc.ErrNoLine) {
-		r.invokeAlone(ctx, &x, "", nil)
-	} else if reason := r.handleInvokeOutcome(&x, out); reason != nil {
-		r.invokeAlone(ctx, &x, asked, reason)
-	}
+	load := r.calls.enter(key)
+	defer r.calls.leave(load)
+	r.send(ctx, &x, load)
 	return x.call.Reply, x.call.Err
+}
+
+// send takes the routes that callroute.Choose returns, until the call has an outcome.
+func (r *Router) send(ctx context.Context, x *pendingInvocation, load *keyLoad) {
+	facts := r.factsOf(x, load)
+	var asked control.MemberID
+	var reason error
+	for {
+		route := callroute.Choose(&facts)
+		switch route {
+		case callroute.Spread:
+			if r.invokeOnFollower(ctx, x) {
+				return
+			}
+		case callroute.Shared:
+			out, member, sent := r.invokeShared(ctx, x)
+			if asked = member; sent {
+				if reason = r.handleInvokeOutcome(x, out); reason == nil {
+					return
+				}
+			}
+		default:
+			r.invokeAlone(ctx, x, asked, reason)
+			return
+		}
+		facts.Tried |= route
+		facts.Retry = x.call.begun // the attempt may have taken effect, so the identity must stay
+	}
 }
 
 // invokeAlone sends a call in its own request, and retries until it has an outcome. If reason is

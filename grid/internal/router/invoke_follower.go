@@ -3,28 +3,22 @@ package router
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
-	"github.com/spacegrid/spacegrid/internal/network/access"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 const (
-	// minCallsToSpread is the number of calls in progress from which a router uses followers. Below it the leader has
-	// time, and a follower would only add a round trip.
-	minCallsToSpread = 4
 	// A follower gets no calls of a handler for followerPause after it has declined more than maxDeclined of
 	// declineWindow calls.
 	followerPause              = time.Second
 	maxDeclined, declineWindow = 8, 64
-	// handlerBuckets is the number of those counts for each follower. Handlers that share one are paused together.
-	handlerBuckets = 32
 	// followerProbeTimeout is how long a follower may take to say who leads, before its calls go to the leader.
 	followerProbeTimeout = 250 * time.Millisecond
 )
@@ -33,16 +27,9 @@ const (
 // follower is here any member that does not lead the call's group: see runnerOf for the choice. It declines a call that
 // meets contention. Declined calls, retries and calls for a hot key go to the leader, which has the queues.
 type followerCalls struct {
-	inProgress atomic.Int32 // all calls of the router
-	members    sync.Map     // control.MemberID to *followerState
-	spares     atomic.Pointer[spareMembers]
-	runsLong   func(*rpc.Invocation) bool // nil outside of a member
+	members sync.Map // control.MemberID to *followerState
+	spares  atomic.Pointer[spareMembers]
 }
-
-// SpreadOnlyIf makes the router of a member keep the calls for the groups that it leads, unless runsLong says that their
-// handler is worth passing on. A short run costs a leader less than sending the call and receiving its commit. Call it
-// before r is used.
-func SpreadOnlyIf(r *Router, runsLong func(*rpc.Invocation) bool) { r.followers.runsLong = runsLong }
 
 // followerState is a circuit breaker for one follower.
 type followerState struct {
@@ -57,13 +44,10 @@ type declineCount struct {
 	pausedUntil     time.Time
 }
 
-// invokeOnFollower makes the first attempt of a call on a follower, if it should. It reports whether the call has
+// invokeOnFollower makes the first attempt of a call on a follower, if there is one for it. It reports whether the call has
 // ended.
-func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, load *keyLoad) (ended bool) {
-	if runsLong := r.followers.runsLong; runsLong != nil && r.leadsHere(x.group) && !runsLong(&x.Invocation) {
-		return false
-	}
-	choice, ok := r.chooseFollower(ctx, x, load)
+func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation) (ended bool) {
+	choice, ok := r.chooseFollower(ctx, x)
 	if !ok {
 		return false
 	}
@@ -83,21 +67,25 @@ func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, loa
 }
 
 // PassOn is for the leader of g, and a call whose caller does not spread its calls. It runs the call on another member if
-// a router would have sent it there, and otherwise by calling here, as it does if that member declines.
-func PassOn(ctx context.Context, r *Router, g control.GroupID, call *rpc.Invocation, here func() ([]byte, error)) ([]byte, error) {
-	load := r.keyLoads.of(call.Key)
-	load.calls.Add(1)
-	defer load.calls.Add(-1)
-	r.followers.inProgress.Add(1)
-	defer r.followers.inProgress.Add(-1)
+// a router would have sent it there. Otherwise it returns rpc.ErrLeaderOnly, as it does if that member declines. It counts the
+// call as in progress until the leader calls done.
+func PassOn(ctx context.Context, r *Router, g control.GroupID, call *rpc.Invocation) (reply []byte, done func(), err error) {
+	load := r.calls.enter(call.Key)
+	done = func() { r.calls.leave(load) }
 	x := pendingInvocation{Invocation: *call, group: g}
-	if choice, ok := r.chooseFollower(ctx, &x, load); ok && choice.member != r.cfg.Self {
-		out := r.askFollower(ctx, &x, choice)
-		if out.Err == nil || !rpc.Repeatable(out.Err) || errors.Is(out.Err, rpc.ErrIndeterminate) {
-			return out.Reply, out.Err
-		}
+	if facts := r.factsOf(&x, load); callroute.Choose(&facts) != callroute.Spread {
+		return nil, done, rpc.ErrLeaderOnly
 	}
-	return here()
+	choice, ok := r.chooseFollower(ctx, &x)
+	if !ok || choice.member == r.cfg.Self {
+		return nil, done, rpc.ErrLeaderOnly
+	}
+
+	out := r.askFollower(ctx, &x, choice)
+	if out.Err != nil && rpc.Repeatable(out.Err) && !errors.Is(out.Err, rpc.ErrIndeterminate) {
+		return nil, done, rpc.ErrLeaderOnly
+	}
+	return out.Reply, done, out.Err
 }
 
 // followerChoice is the follower that gets a call, with the circuit breaker of its handler.
@@ -108,13 +96,7 @@ type followerChoice struct {
 }
 
 // chooseFollower returns the follower that should run a call, and false if the leader should.
-func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation, load *keyLoad) (followerChoice, bool) {
-	calls := r.followers.inProgress.Load()
-	// The counter of a key also has the calls of other keys, about calls/keyLoadBuckets of them.
-	hot := load.calls.Load() > 2+4*calls/keyLoadBuckets
-	if calls < minCallsToSpread || hot || x.Unit == access.PortUnit {
-		return followerChoice{}, false
-	}
+func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation) (followerChoice, bool) {
 	member, ok := r.followerFor(x)
 	if !ok {
 		return followerChoice{}, false
@@ -124,9 +106,8 @@ func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation, load 
 		found, _ = r.followers.members.LoadOrStore(member, new(followerState))
 	}
 	f := found.(*followerState)
-	bucket := int((maphash.String(r.keyLoads.seed, x.Unit) + maphash.String(r.keyLoads.seed, x.Handler)) % handlerBuckets)
-	paused, silent := f.status(bucket)
-	return followerChoice{member, f, bucket}, !paused && (!silent || r.probeFollower(ctx, x.group, member, f, followerPause))
+	paused, silent := f.status(x.bucket)
+	return followerChoice{member, f, x.bucket}, !paused && (!silent || r.probeFollower(ctx, x.group, member, f, followerPause))
 }
 
 // askFollower sends a call to a follower. The time that a handler may take is unknown, so a slow call is given up

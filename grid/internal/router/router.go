@@ -70,7 +70,7 @@ type Router struct {
 	// invocations are separate links for calls of handlers, chosen by partition. Calls that wait in a
 	// per-key queue use up a connection's request slots, and must not block other requests.
 	invocations [invocationLinks]rpc.Links
-	keyLoads    keyLoadTable
+	calls       callLoad
 	followers   followerCalls
 	waits       waitPool
 	txns        *Coordinator
@@ -89,6 +89,7 @@ type Router struct {
 	shield *admission.Shield
 
 	writeBatchers [control.GroupLimit + 1]requestBatcher
+	callBatchers  [control.GroupLimit + 1]callBatcher
 	readBatchers  [control.GroupLimit + 1]requestBatcher // for reads by key
 	// The phases and reads of transactions have batchers of their own. A plain write may wait for a lock, and
 	// must not delay the commit that releases it. The reads need no quorum check.
@@ -113,7 +114,7 @@ func NewRouter(cfg RouterConfig) *Router {
 	r := &Router{cfg: cfg, links: rpc.NewLinks(cfg.Dial), waits: newWaitPool(cfg.Dial)}
 	r.sessions.Store(new([]*session))
 	r.txns = newCoordinator(r)
-	r.keyLoads.seed, r.keyLoads.began = maphash.MakeSeed(), time.Now()
+	r.calls.seed, r.calls.began = maphash.MakeSeed(), time.Now()
 	for i := range r.invocations {
 		r.invocations[i] = rpc.NewLinks(cfg.Dial)
 	}

@@ -14,8 +14,8 @@ import (
 type session struct {
 	id space.SessionID
 	// slow makes calls for the partition bypass batching; see requestBatcher.
-	slow        atomic.Bool
-	callBatcher callBatcher
+	slow      atomic.Bool
+	callSlots callSlots
 
 	mu struct {
 		sync.Mutex
@@ -40,7 +40,7 @@ type commandIdentity struct {
 }
 
 func newSession(id space.SessionID) *session {
-	s := &session{id: id, callBatcher: callBatcher{slots: make(chan struct{}, rpc.MaxParty)}}
+	s := &session{id: id, callSlots: make(callSlots, rpc.MaxParty)}
 	s.mu.next, s.mu.base = 1, 1
 	return s
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
+	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
@@ -15,12 +17,14 @@ type Party struct {
 	calls      int
 }
 
-// Add encodes a call into the batch. It does not retain call.
-func (p *Party) Add(g control.GroupID, call *Invocation) {
+// Add encodes a call into the batch, with the time for which its caller will wait. It does not retain call.
+func (p *Party) Add(g control.GroupID, call *Invocation, timeout time.Duration) {
 	p.call = appendInvocation(p.call[:0], g, call)
-	if need := len(p.call) + binary.MaxVarintLen32; cap(p.body)-len(p.body) < need {
+	if need := len(p.call) + 2*binary.MaxVarintLen32; cap(p.body)-len(p.body) < need {
 		p.body = slices.Grow(p.body, need+len(p.body)) // append would grow it by only a quarter
 	}
+	// It is rounded up, so that the caller's own deadline comes first.
+	p.body = binary.AppendUvarint(p.body, uint64(min(max(timeout, 0), maxCallTimeout).Milliseconds()+1))
 	p.body = wire.AppendBytes(p.body, p.call)
 	p.calls++
 }
@@ -28,11 +32,10 @@ func (p *Party) Add(g control.GroupID, call *Invocation) {
 // Size returns the size of the request in bytes.
 func (p *Party) Size() int { return len(p.body) }
 
-// Send sends the batch to a member, and calls answer at most once for each call, with its index and
-// outcome. It blocks until all calls are answered, or returns the error that applies to the
-// unanswered ones.
-func (p *Party) Send(ctx context.Context, r *Remote, answer func(int, Outcome)) error {
-	s, err := r.conn.Stream(ctx, CallParty, p.body)
+// Send sends the batch to a member, and calls answer at most once for each call. It blocks until all calls are
+// answered, or returns the error that applies to the unanswered ones.
+func (p *Party) Send(ctx context.Context, r *Remote, answer func(*Answer)) error {
+	s, err := r.conn.Stream(ctx, CallShared, p.body)
 	if err != nil {
 		return FromWire(err)
 	}
@@ -43,33 +46,38 @@ func (p *Party) Send(ctx context.Context, r *Remote, answer func(int, Outcome)) 
 		if err != nil {
 			return FromWire(err)
 		}
-		places, outs, err := parseAnswers(item, answered)
+		answers, err := parseAnswers(item, answered)
 		if err != nil {
 			return Damaged(err)
 		}
-		for i, at := range places {
-			answer(at, outs[i])
+		for i := range answers {
+			answer(&answers[i])
 		}
-		left -= len(places)
+		left -= len(answers)
 	}
 	return nil
 }
 
 // parseAnswers parses a stream item and marks its calls in answered. It fails if one is already
 // marked.
-func parseAnswers(b []byte, answered []bool) (places []int, outs []Outcome, err error) {
+func parseAnswers(b []byte, answered []bool) ([]Answer, error) {
 	p := wire.NewParser(b)
-	places = make([]int, parseCount(p, len(answered), 1))
-	for i := range places {
+	answers := make([]Answer, parseCount(p, len(answered), 2))
+	for i := range answers {
 		at := p.Uvarint()
 		if at >= uint64(len(answered)) || answered[at] {
-			return nil, nil, wire.ErrMalformed
+			return nil, wire.ErrMalformed
 		}
-		places[i], answered[at] = int(at), true
+		answers[i].Place, answers[i].Length, answered[at] = int(at), callroute.Length(p.Byte()), true
 	}
 	if err := p.Err(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	outs = make([]Outcome, len(places))
-	return places, outs, parseOutcomes(b[len(b)-p.Len():], outs)
+
+	outs := make([]Outcome, len(answers))
+	err := parseOutcomes(b[len(b)-p.Len():], outs)
+	for i := range outs {
+		answers[i].Outcome = outs[i]
+	}
+	return answers, err
 }

@@ -26,6 +26,7 @@ const (
 	CallAgreed    uint8 = 25
 	CallParty     uint8 = 26 // a stream: a call batch; from LevelParties on
 	CallSnapshot  uint8 = 27 // a snapshot.Request; from LevelSnapshots on
+	CallShared    uint8 = 28 // a stream: a call batch with timeouts, for any keys; from LevelIndexChecks on
 
 	// CallFollowStructures is CallFollow for a client that knows structures. The request begins with
 	// a byte of flags. An item is cut into frames, since the elements of one command may exceed one. Each frame

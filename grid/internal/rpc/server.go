@@ -182,8 +182,8 @@ func (s *Server) Stream(ctx context.Context, kind uint8, body []byte, send func(
 	if kind == CallExport && s.Export != nil {
 		return s.Export(ctx, body, send)
 	}
-	if kind == CallParty {
-		return s.serveCallBatch(ctx, body, send)
+	if kind == CallParty || kind == CallShared {
+		return s.serveCallBatch(ctx, kind == CallShared, body, send)
 	}
 	if kind == CallViewFeed && s.Views != nil {
 		if err := s.Views.Stream(ctx, body, send); err != nil {

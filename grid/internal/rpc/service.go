@@ -198,6 +198,21 @@ type Invocation struct {
 	trace trace.SpanContext // of the caller; not valid below level 11
 	// placed says that the caller spreads its calls over the members itself. It is false below level 20.
 	placed bool
+	// expiry is when the caller gives up, on this member's clock. It is zero unless the call shares its request and context with others.
+	expiry time.Time
+}
+
+// Expired reports whether the caller of a call in a shared request has run out of time.
+func Expired(call *Invocation, now time.Time) bool {
+	return !call.expiry.IsZero() && now.After(call.expiry)
+}
+
+// UntilExpiry returns a context for one call, given that of its request.
+func UntilExpiry(ctx context.Context, call *Invocation) (context.Context, context.CancelFunc) {
+	if call.expiry.IsZero() {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, call.expiry)
 }
 
 // Place marks a call whose caller has chosen its member, if members at this level can parse the mark.

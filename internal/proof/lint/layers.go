@@ -50,7 +50,7 @@ type restriction struct {
 // clientSide lists what the light client is built from. None of it may reach grid/cluster or grid/internal/replica,
 // which link raft and Pebble.
 var clientSide = []string{
-	"grid/space/...", "grid/internal/checked", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
+	"grid/space/...", "grid/internal/callroute", "grid/internal/checked", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
 	"grid/internal/keyset", "grid/internal/router", "grid/internal/rpc", "grid/internal/typed", "internal/...",
 }
 
@@ -72,6 +72,7 @@ var restrictions = []restriction{
 	{pkg: "internal/entry/private", only: []string{"grid/space/...", "internal/sys/friend"}, stdOnly: true},
 	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec", "internal/encoding/columnrule", "internal/entry/private"}, stdOnly: true},
 	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/...", "internal/entry/private"}, stdOnly: true},
+	{pkg: "grid/internal/callroute", only: []string{"grid/space"}, stdOnly: true},
 	{pkg: "grid/internal/pending", only: []string{"grid/space"}, stdOnly: true},
 
 	// The light client.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -180,8 +181,20 @@ func (s *service) Usher(ctx context.Context, g control.GroupID, call *rpc.Invoca
 	if !takes || call.Unit == access.WriteUnit || s.May(access.Need{Right: access.Call, Name: call.Unit}) != nil {
 		return false
 	}
-	call.ID = s.requestID(call.Unit, call.ID)
-	return inner.Usher(ctx, g, call, answer)
+	id := call.ID
+	call.ID = s.requestID(call.Unit, id)
+	queued := inner.Usher(ctx, g, call, answer)
+	if !queued {
+		call.ID = id // Invoke gets the call next
+	}
+	return queued
+}
+
+func (s *service) LengthOf(call *rpc.Invocation) callroute.Length {
+	if inner, takes := s.inner.(rpc.Usher); takes && s.May(access.Need{Right: access.Call, Name: call.Unit}) == nil {
+		return inner.LengthOf(call)
+	}
+	return callroute.Medium
 }
 
 func (s *service) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {

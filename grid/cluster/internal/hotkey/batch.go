@@ -1,7 +1,6 @@
 package hotkey
 
 import (
-	"cmp"
 	"errors"
 	"sync"
 	"time"
@@ -272,7 +271,7 @@ func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []sp
 	sc, l := r.sc, r.queue.l
 	home := l.Partition(q.call.Partition)
 	switch {
-	case q.callback != nil && q.ctx.Err() != nil: // an enqueued call has no goroutine that removes it
+	case q.gone(at): // an enqueued call has no goroutine that removes it
 		q.finish(rpc.Outcome{Err: leftQueueError(q)})
 		return s, nil, false
 	case home == nil:
@@ -338,51 +337,8 @@ func (r *callBatch) finish() (whole bool) {
 		r.requeueAll()
 		return false
 	}
-	subs, of := make([]rpc.Submission, 0, len(r.mu.served)), make([]executedCall, 0, len(r.mu.served))
-	var refused []executedCall
-	for _, s := range r.mu.served {
-		if s.refused != nil {
-			refused = append(refused, s)
-			continue
-		}
-		subs, of = append(subs, s.sub), append(of, s)
-	}
-	refused, retried := r.validateRefusals(refused)
-	var wg sync.WaitGroup
-	if len(refused) > 0 {
-		wg.Go(func() {
-			unsure := l.Confirm(sc.ctx)
-			for _, s := range refused {
-				err := cmp.Or(unsure, s.refused.err)
-				if home := s.refused.reads.home; l.Partition(home.ID()) != home {
-					err = l.NotLeader() // the call may have joined the batch after the partition moved away
-				}
-				s.q.finish(rpc.Outcome{Err: err})
-			}
-		})
-	}
-	proposed := time.Now()
-	beaten, whole := len(subs)+retried > 0, retried == 0
-	for i, out := range l.Submit(sc.ctx, subs) {
-		q := of[i].q
-		sc.traceCommit(q, out)
-		sc.publishHeld(q, out)
-		v := retryDecision{final: true}
-		if out.Err != nil || space.Aborted(out.Reply) {
-			v, whole = decideRetry(&out, &subs[i], l.Clock(q.call.Partition, proposed)), false
-		}
-		switch {
-		case v.final:
-			beaten = false
-			q.finish(out)
-		case !q.nextAttempt(v.deduplicated):
-			q.finish(rpc.Outcome{Reply: spentReply()})
-		case q.reopen():
-			r.retry(q, v)
-		}
-	}
+	whole, beaten := sc.commit(l, r.mu.served, r.retry)
 	sc.served(r.queue, beaten)
-	wg.Wait()
 	return whole
 }
 

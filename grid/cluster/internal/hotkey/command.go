@@ -33,13 +33,18 @@ var commandBuffers = sync.Pool{New: func() any { return &commandBuffer{run: make
 // release returns a buffer to the pool. The handler that has used it must have returned.
 func (b *commandBuffer) release() {
 	if max(cap(b.ops), cap(b.decoded)) <= maxPooledOps {
-		if cap(b.run) < len(b.ops) { // the run has outgrown it, and the next one probably would too
-			b.run = make([]space.Op, 0, 2*len(b.ops))
-		}
+		b.fit()
 		clear(b.run[:cap(b.run)])
 		clear(b.decoded[:cap(b.decoded)])
 		clear(b.ops)
 		commandBuffers.Put(b)
+	}
+}
+
+// fit enlarges the buffer if the last run has outgrown it, since the next one probably would too.
+func (b *commandBuffer) fit() {
+	if cap(b.run) < len(b.ops) {
+		b.run = make([]space.Op, 0, 2*len(b.ops))
 	}
 }
 

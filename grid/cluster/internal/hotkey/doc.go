@@ -5,9 +5,10 @@
 // carries a check for every read. Of the calls that read the same version of an entry only one can
 // change it; the others abort and run again. On a hot key most of the work would be wasted.
 //
-// A call therefore takes one of two paths:
+// A call therefore takes one of three paths:
 //
-//   - Without contention it runs alone and proposes its own command (invoke.go).
+//   - Without contention, a short call runs in a lane, in turn with others, and they are proposed together (lane.go).
+//   - A long one runs alone and proposes its own command (invoke.go).
 //   - After it loses a conflict, or if its key already has a queue, it waits in a per-key queue
 //     (scheduler.go, queue.go). One goroutine serves the queue in batches (batch.go). Each handler of
 //     a batch runs speculatively on the uncommitted writes of those before it (overlay.go, view.go),

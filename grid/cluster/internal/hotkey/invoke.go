@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
@@ -17,66 +18,80 @@ import (
 // reply of that command. Each run proposes another attempt of the same command, and at most one
 // attempt takes effect.
 //
-// The call runs at once unless its routing key has a queue. After a conflict it waits in the queue of
+// route is one of callroute.InGroup, and meter that of the call's handler. After a conflict the call waits in the queue of
 // the contended key. Invoke blocks until the call is answered, ctx ends or the leadership ends. It
 // fails with [rpc.ErrLineFull] if the queue is full. If ctx ends after the command was proposed, the
 // error says that the outcome is unknown. It fails with [rpc.ErrOtherGroup], and without effect, if the handler uses a
 // partition that the group does not have.
-func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation) ([]byte, error) {
+func (sc *Scheduler) Invoke(ctx context.Context, l Leader, p Partition, call *rpc.Invocation, route callroute.Route, meter *callroute.Meter) ([]byte, error) {
 	q := sc.newCall(ctx, call)
-	q.answer = make(chan rpc.Outcome, 1)
+	q.answer, q.meter = make(chan rpc.Outcome, 1), meter
 	defer q.trace.End()
-	behind := q.routingKey()
-	if !sc.exists(l, behind) {
-		behind = queueKey{}
+	if route == callroute.Alone {
+		return sc.runCall(l, p, q, false)
 	}
-	return sc.runCall(l, p, q, behind, false)
+	sc.enter(l, q, route)
+	reply, err := sc.awaitAnswer(q)
+	if !mustRunAlone(err) {
+		return reply, err
+	}
+	return sc.runCall(l, p, q, errors.Is(err, errEvicted))
 }
 
-// Enqueue is the non-blocking form of [Scheduler.Invoke], for [rpc.Usher]. If the call's routing key
-// has a queue, it returns true and calls answer at most once, possibly before it returns. Otherwise
-// it returns false and does nothing.
-func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, call *rpc.Invocation, answer func(rpc.Outcome)) bool {
-	p := l.Partition(call.Partition)
-	if p == nil || !sc.exists(l, queueKey{call.Partition, call.Key}) {
-		return false
-	}
+// Enqueue is the non-blocking form of [Scheduler.Invoke], for the routes Lane and Queue. It calls answer at most once,
+// possibly before it returns.
+func (sc *Scheduler) Enqueue(ctx context.Context, l Leader, p Partition, call *rpc.Invocation, route callroute.Route, meter *callroute.Meter, answer func(rpc.Outcome)) {
 	q := sc.newCall(ctx, call)
+	q.meter = meter
 	q.callback = func(out rpc.Outcome) {
-		if !errors.Is(out.Err, errEvicted) {
+		if !mustRunAlone(out.Err) {
 			q.trace.End()
 			answer(out)
 			return
 		}
-		alone := &queuedCall{ctx: q.ctx, call: call, number: q.number, attempt: q.attempt, trace: q.trace, answer: make(chan rpc.Outcome, 1)}
+		evicted := errors.Is(out.Err, errEvicted)
 		go func() {
-			reply, err := sc.runCall(l, p, alone, queueKey{}, true)
+			ctx, cancel := rpc.UntilExpiry(q.ctx, call)
+			defer cancel()
+			alone := &queuedCall{ctx: ctx, call: call, number: q.number, attempt: q.attempt, trace: q.trace, conflicts: q.conflicts, answer: make(chan rpc.Outcome, 1)}
+			reply, err := sc.runCall(l, p, alone, evicted)
 			q.trace.End()
 			answer(rpc.Outcome{Reply: reply, Err: err})
 		}()
 	}
-	if err := sc.join(l, q.routingKey(), q); err != nil {
-		q.finish(rpc.Outcome{Err: err})
-	}
-	return true
+	sc.enter(l, q, route)
 }
 
-// runCall drives a call until it is answered. The call waits in the queue of the key behind, or runs
-// alone if that is zero. passed means that a queue has evicted the call.
-func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, behind queueKey, passed bool) ([]byte, error) {
+// HasQueue reports whether the routing key of a call has a queue.
+func (sc *Scheduler) HasQueue(l Leader, call *rpc.Invocation) bool {
+	return sc.exists(l, queueKey{call.Partition, call.Key})
+}
+
+func (sc *Scheduler) enter(l Leader, q *queuedCall, route callroute.Route) {
+	if route == callroute.Lane {
+		sc.lanes.add(l, q)
+		return
+	}
+	sc.joinOrFail(l, q.routingKey(), q)
+}
+
+func mustRunAlone(err error) bool {
+	return err != nil && (errors.Is(err, errEvicted) || errors.Is(err, errLeftLane))
+}
+
+// runCall runs a call alone, and in the queue of a key at which it loses, until it is answered. passed means that a queue has
+// evicted the call.
+func (sc *Scheduler) runCall(l Leader, p Partition, q *queuedCall, passed bool) ([]byte, error) {
 	for ; ; passed = true {
+		reply, behind, err := sc.invokeAlone(l, p, q, passed)
 		if behind.key == nil {
-			reply, met, err := sc.invokeAlone(l, p, q, passed)
-			if met.key == nil {
-				return reply, err
-			}
-			behind = met
+			return reply, err
 		}
-		reply, err := sc.waitInQueue(l, behind, q)
+		sc.joinOrFail(l, behind, q)
+		reply, err = sc.awaitAnswer(q)
 		if !errors.Is(err, errEvicted) {
 			return reply, err
 		}
-		behind = queueKey{}
 	}
 }
 
@@ -98,66 +113,82 @@ func (sc *Scheduler) invokeAlone(l Leader, p Partition, q *queuedCall, passed bo
 		case v.locked && !passed && q.attempt >= lockedAttempts && len(v.met.key) > 0:
 			return nil, v.met, nil
 		case !v.locked && !passed:
-			if len(v.met.key) == 0 || q.searches.Load() {
-				// A search finds a different entry each time, so queue at the routing key.
-				v.met = q.routingKey()
-			}
-			return nil, v.met, nil
+			return nil, q.contendedKey(v), nil
 		}
 	}
 }
 
 // runAlone runs the handler once and proposes its command. The outcome is valid only if the decision
 // is final.
+func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
+	view := sc.newView(l, p, q, time.Now())
+	buf := commandBuffers.Get().(*commandBuffer)
+	view.scratch = buf.run[:0]
+	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, view) })
+	if abandoned, ok := errors.AsType[abandonedError](err); ok {
+		return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
+	}
+	if err == nil { // otherwise the handler may still be running
+		defer buf.release()
+	}
+
+	s, behind, err := sc.encodeRun(l, view, buf, ops, err, !passed)
+	switch {
+	case err != nil:
+		return rpc.Outcome{Err: err}, retryDecision{final: true}
+	case behind.key != nil:
+		return rpc.Outcome{}, retryDecision{queue: behind}
+	case s.refused != nil:
+		return sc.refuseAlone(q.ctx, l, s.refused)
+	}
+
+	stamp := l.Clock(p.ID(), time.Now())
+	out := l.Submit(q.ctx, []rpc.Submission{s.sub})[0]
+	sc.traceCommit(q, out)
+	sc.publishHeld(q, out)
+	v := decideRetry(&out, &s.sub, stamp)
+	if !v.final && !q.nextAttempt(v.deduplicated) {
+		return rpc.Outcome{Reply: spentReply()}, retryDecision{final: true}
+	}
+	return out, v
+}
+
+// encodeRun turns the results of a run on the applied state into an admitted command, or into a refusal that is still to be
+// validated. If mayQueue is set and others wait for the run's entries, it returns the key to queue at instead. An error is the
+// call's answer.
 //
 // A refusal needs no command the first time a call is sent; see pendingRefusal. On a retry, an
 // earlier attempt may have taken effect, and the handler may refuse because it sees that effect. The
 // refusal is then proposed like a transaction, so that the deduplication record of the earlier
 // attempt wins if there is one.
-func (sc *Scheduler) runAlone(l Leader, p Partition, q *queuedCall, passed bool) (rpc.Outcome, retryDecision) {
-	ctx, call, view := q.ctx, q.call, sc.newView(l, p, q, time.Now())
-	buf := commandBuffers.Get().(*commandBuffer)
-	view.scratch = buf.run[:0]
-	ops, err := sc.runDetached(q, func() ([]space.Op, error) { return sc.handle(l, view) })
-	if err == nil { // otherwise the handler may still be running
-		defer buf.release()
-	} else {
-		if abandoned, ok := errors.AsType[abandonedError](err); ok {
-			return rpc.Outcome{Err: abandoned.error}, retryDecision{final: true}
-		}
-		handler, own := errors.AsType[*rpc.HandlerError](err)
+func (sc *Scheduler) encodeRun(l Leader, view *View, buf *commandBuffer, ops []space.Op, failure error, mayQueue bool) (s executedCall, behind queueKey, err error) {
+	q := view.q
+	if failure != nil {
+		handler, own := errors.AsType[*rpc.HandlerError](failure)
 		switch {
-		case !call.Repeat && dependsOnReads(err):
-			return sc.refuseAlone(ctx, l, view.refusal(err, ops))
+		case !q.call.Repeat && dependsOnReads(failure):
+			return executedCall{q: q, refused: view.refusal(failure, ops)}, behind, nil
 		case !own:
-			return rpc.Outcome{Err: err}, retryDecision{final: true}
+			return s, behind, failure
 		}
 		ops = respondRefusal(ops, handler)
 	}
-	if !passed {
-		if behind := sc.queueKeyFor(l, ops); behind.key != nil {
-			return rpc.Outcome{}, retryDecision{queue: behind}
+
+	if mayQueue {
+		if behind = sc.queueKeyFor(l, ops); behind.key == nil {
+			behind = blockedKey(l.Locks(), ops)
 		}
-		if behind := blockedKey(l.Locks(), ops); behind.key != nil {
-			return rpc.Outcome{}, retryDecision{queue: behind}
+		if behind.key != nil {
+			return s, behind, nil
 		}
 	}
-	sub := rpc.Submission{Partition: call.Partition, Command: sc.command(buf, q, ops)}
-	if buf.decoded, err = l.Admit(ctx, sub, buf.decoded, sc.cfg.AdmitDeadline()); err != nil {
-		if !call.Repeat && malformedCommand(err) {
-			return sc.refuseAlone(ctx, l, view.refusal(err, ops))
-		}
-		return rpc.Outcome{Err: err}, retryDecision{final: true}
+
+	sub := rpc.Submission{Partition: q.call.Partition, Command: sc.command(buf, q, ops)}
+	buf.decoded, err = l.Admit(q.ctx, sub, buf.decoded, sc.cfg.AdmitDeadline())
+	if err != nil && !q.call.Repeat && malformedCommand(err) {
+		return executedCall{q: q, refused: view.refusal(err, ops)}, behind, nil
 	}
-	stamp := l.Clock(p.ID(), time.Now())
-	out := l.Submit(ctx, []rpc.Submission{sub})[0]
-	sc.traceCommit(q, out)
-	sc.publishHeld(q, out)
-	v := decideRetry(&out, &sub, stamp)
-	if !v.final && !q.nextAttempt(v.deduplicated) {
-		return rpc.Outcome{Reply: spentReply()}, retryDecision{final: true}
-	}
-	return out, v
+	return executedCall{q: q, sub: sub}, behind, err
 }
 
 // respondRefusal returns the operations that record a refusal in the log: the checks of the handler's

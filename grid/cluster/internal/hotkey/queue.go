@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -39,6 +40,20 @@ type queuedCall struct {
 	trace *tracing.Call
 	// conflicts is set by a run, until that is counted as lost.
 	conflicts *cost.Meter
+	// leader and meter are set for a call that enters a lane.
+	leader Leader
+	meter  *callroute.Meter
+}
+
+// gone reports whether the caller no longer waits.
+func (q *queuedCall) gone(now time.Time) bool { return q.ctx.Err() != nil || rpc.Expired(q.call, now) }
+
+// contendedKey returns the key at which a call queues after it has lost a conflict.
+func (q *queuedCall) contendedKey(v retryDecision) queueKey {
+	if len(v.met.key) == 0 || q.searches.Load() { // a search finds a different entry each time
+		return q.routingKey()
+	}
+	return v.met
 }
 
 // States of a queuedCall.

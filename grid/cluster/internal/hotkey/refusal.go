@@ -121,8 +121,8 @@ func deferRefusal(q *queuedCall, r *pendingRefusal, speculative bool) (s execute
 }
 
 // validateRefusals validates the refusals of a batch, before the batch's commands change what they
-// read. It returns the valid ones and the number of calls that it requeued.
-func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCall, retried int) {
+// read. It returns the valid ones and the number of calls that it has passed to retry.
+func (sc *Scheduler) validateRefusals(l Leader, refused []executedCall, retry retryFunc) (valid []executedCall, retried int) {
 	if len(refused) == 0 {
 		return nil, 0
 	}
@@ -130,7 +130,7 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 	for i, s := range refused {
 		sets[i] = s.refused.reads
 	}
-	err := r.queue.l.Validate(r.sc.ctx, sets)
+	err := l.Validate(sc.ctx, sets)
 	valid = refused[:0]
 	for i, s := range refused {
 		switch {
@@ -141,7 +141,7 @@ func (r *callBatch) validateRefusals(refused []executedCall) (valid []executedCa
 		case s.q.ctx.Err() != nil:
 			s.q.finish(rpc.Outcome{Err: leftQueueError(s.q)})
 		default:
-			r.retry(s.q, sets[i].decision)
+			retry(s.q, sets[i].decision)
 			retried++
 		}
 	}

@@ -1,6 +1,7 @@
 package hotkey
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ type Scheduler struct {
 	// the caller's session, which is a secret.
 	session space.SessionID
 
+	lanes    *lanes
 	arrivals atomic.Uint64 // calls so far
 	count    atomic.Int32  // open queues; at 0, calls skip the mutex
 	// urgent counts the queues that other writers must yield to. urgentDone is signaled when one of
@@ -54,7 +56,9 @@ type Scheduler struct {
 
 // NewScheduler returns a scheduler without queues. ctx must end when the replica closes.
 func NewScheduler(ctx context.Context, cfg Config) *Scheduler {
-	return &Scheduler{ctx: ctx, cfg: cfg, session: space.SessionID(rand.Uint64() | 1)}
+	sc := &Scheduler{ctx: ctx, cfg: cfg, session: space.SessionID(rand.Uint64() | 1)}
+	sc.lanes = newLanes(sc)
+	return sc
 }
 
 // Urgent reports whether any queue has priority over other writers. A write that does not call
@@ -123,35 +127,45 @@ func (sc *Scheduler) findLocked(l Leader, p space.PartitionID, is func(*keyQueue
 	return nil
 }
 
-// waitInQueue queues a call at a key and blocks until it is answered, its context ends or the
-// leadership ends. It fails with errEvicted if the call must run alone.
-func (sc *Scheduler) waitInQueue(l Leader, k queueKey, q *queuedCall) ([]byte, error) {
-	if err := sc.join(l, k, q); err != nil {
-		return nil, err
-	}
+// awaitAnswer blocks until a call in a lane or a queue is answered, its context ends or the replica closes.
+func (sc *Scheduler) awaitAnswer(q *queuedCall) ([]byte, error) {
+	var cause error
 	select {
 	case out := <-q.answer:
 		return out.Reply, out.Err
 	case <-q.ctx.Done():
+		cause = context.Cause(q.ctx)
+	case <-sc.ctx.Done(): // the call's handler may never return
+		cause = context.Cause(sc.ctx)
 	}
 	sc.leave(q)
 	maybe := q.abandon()
 	select {
 	case out := <-q.answer:
-		if !errors.Is(out.Err, errEvicted) {
+		if !mustRunAlone(out.Err) {
 			return out.Reply, out.Err
 		}
 	default:
 	}
-	if maybe {
-		return nil, rpc.Indeterminate(context.Cause(q.ctx))
+	switch {
+	case maybe:
+		return nil, rpc.Indeterminate(cause)
+	case q.ctx.Err() == nil:
+		return nil, &rpc.NotLeaderError{Group: sc.cfg.Group}
 	}
 	return nil, leftQueueError(q)
 }
 
 // leftQueueError is the error of a call whose context ended before it could take effect.
 func leftQueueError(q *queuedCall) error {
-	return fmt.Errorf("%w: the caller gave up while it was queued: %w", rpc.ErrUnavailable, context.Cause(q.ctx))
+	return fmt.Errorf("%w: the caller gave up while it was queued: %w", rpc.ErrUnavailable, cmp.Or(context.Cause(q.ctx), context.DeadlineExceeded))
+}
+
+// joinOrFail is join, and answers the call with its error.
+func (sc *Scheduler) joinOrFail(l Leader, k queueKey, q *queuedCall) {
+	if err := sc.join(l, k, q); err != nil {
+		q.finish(rpc.Outcome{Err: err})
+	}
 }
 
 // join adds a call to the queue of a key. It creates the queue and its goroutine if needed.
@@ -192,7 +206,9 @@ func (sc *Scheduler) addKeyLocked(kq *keyQueue, k queueKey) {
 func (sc *Scheduler) leave(q *queuedCall) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	q.queue.current().leave(q)
+	if q.queue != nil {
+		q.queue.current().leave(q)
+	}
 }
 
 // next removes and returns the first call of a queue that is ready, or nil.

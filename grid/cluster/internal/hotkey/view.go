@@ -35,6 +35,7 @@ type View struct {
 	// rather than a deletion.
 	overlay                     *writeOverlay
 	sawOverlay, sawOverlayValue bool
+	inLane                      bool
 	scratch                     []space.Op
 	predicted                   []prediction
 	run                         *markedRun // set by Predict
@@ -58,8 +59,11 @@ func (v *View) partition(id space.PartitionID) Partition {
 	return v.l.Partition(id)
 }
 
-// Queued reports whether the run is part of a batch, whose other calls wait for it.
+// Queued reports whether the run is in the queue of a key, so that later calls read its writes.
 func (v *View) Queued() bool { return v.overlay != nil }
+
+// Delays reports whether other calls wait for the run, in a queue or in a lane.
+func (v *View) Delays() bool { return v.overlay != nil || v.inLane }
 
 // Partitions returns the number of partitions in the grid.
 func (v *View) Partitions() int { return len(v.sc.cfg.State().Table) }

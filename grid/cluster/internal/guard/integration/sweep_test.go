@@ -16,6 +16,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/guard"
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -214,7 +215,7 @@ func (s *sweep) kinds(conn *wire.Conn) {
 		if kind > rpc.CallBrowse && kind != rpc.CallOperate && kind != rpc.CallAgreed && kind != rpc.CallView && kind != rpc.CallSnapshot {
 			s.tally(&s.role, fmt.Sprint("request ", kind), false, served(failure(conn.Call(s.Context(), kind, nil))))
 		}
-		if kind != rpc.CallFollow && kind != rpc.CallFollowStructures && kind != rpc.CallParty && kind != rpc.CallViewFeed {
+		if kind != rpc.CallFollow && kind != rpc.CallFollowStructures && kind != rpc.CallParty && kind != rpc.CallShared && kind != rpc.CallViewFeed {
 			stream, err := conn.Stream(s.Context(), kind, []byte{0})
 			must(s, err)
 			s.tally(&s.role, fmt.Sprint("stream ", kind), false, served(failure(stream.Recv(s.Context()))))
@@ -266,8 +267,11 @@ func (s *sweep) methods(svc rpc.Service) {
 // welcoming is a member with a line for every call. id is the request id that it has seen last.
 type welcoming struct {
 	rpc.Service
-	id string
+	id   string
+	full bool // it enqueues no call
 }
+
+func (w *welcoming) LengthOf(*rpc.Invocation) callroute.Length { return callroute.Short }
 
 func (w *welcoming) Invoke(_ context.Context, _ control.GroupID, call rpc.Invocation) ([]byte, error) {
 	w.id = call.ID
@@ -276,7 +280,7 @@ func (w *welcoming) Invoke(_ context.Context, _ control.GroupID, call rpc.Invoca
 
 func (w *welcoming) Usher(_ context.Context, _ control.GroupID, call *rpc.Invocation, _ func(rpc.Outcome)) bool {
 	w.id = call.ID
-	return true
+	return !w.full
 }
 
 // party tries a call of a party, which needs what a call by itself does and has its request id.
@@ -284,6 +288,9 @@ func (s *sweep) party(g *guard.Guard, who *access.Who) {
 	var alone, ushered welcoming
 	call := rpc.Invocation{Unit: accesstest.Unit, Handler: "h", ID: "id"}
 	_, _ = g.Service(who, &alone).Invoke(s.Context(), 1, call) // see methods
+	if g.Service(who, &welcoming{full: true}).(rpc.Usher).Usher(s.Context(), 1, &call, nil) || call.ID != "id" {
+		s.Errorf("%s: a call that is not enqueued goes on with the request id %q", s.role.Name, call.ID)
+	}
 	in := g.Service(who, &ushered).(rpc.Usher).Usher(s.Context(), 1, &call, nil)
 	s.tally(&s.role, "a call in a party", s.role.May(access.Call, 0), in)
 	if ushered.id != alone.id {

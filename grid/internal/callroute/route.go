@@ -1,0 +1,175 @@
+// Package callroute chooses the route of a handler call. It is pure: the caller's router and the member that gets the
+// call collect the [Facts], and follow what [Choose] returns. A route that cannot finish a call leaves it without effect,
+// and its owner then asks again with that route in Facts.Tried.
+package callroute
+
+import "github.com/spacegrid/spacegrid/grid/space"
+
+// Route is one step of a call.
+type Route uint16
+
+// A caller's routes to a member.
+const (
+	// Shared goes to the leader, in a request that other calls share.
+	Shared Route = 1 << iota
+	// Single goes to the leader in a request of its own, which is retried until the call has an outcome.
+	Single
+	// Spread goes to a follower, or to a member without data.
+	Spread
+
+	// A member's routes to a commit.
+
+	// Lane runs on the leader's memory, in turn with other short calls.
+	Lane
+	// Queue waits behind the other calls for a contended key, and runs on their uncommitted writes.
+	Queue
+	// Alone runs on the memory of the member's replica, on a goroutine of its own.
+	Alone
+	// Routed reads and commits through the member's router, in any number of groups, and never waits in a queue.
+	Routed
+	// Transact runs in a transaction of the member, which queues for contended keys of any group.
+	Transact
+	// Decline returns the call from a follower to its caller, for the leader.
+	Decline
+
+	// InGroup are the routes that use the memory of one group.
+	InGroup = Lane | Queue | Alone
+)
+
+// Place is where a route is chosen.
+type Place uint8
+
+// The places. A follower is here any member that does not lead the call's group.
+const (
+	Caller Place = iota
+	Leader
+	Follower
+)
+
+const (
+	// MinCalls is the number of calls in progress from which a router shares requests and uses followers. Below it the
+	// leader has time, and either would only add latency.
+	MinCalls = 4
+	// minKeyCalls is the number of calls in progress for one key above which long ones share a request too.
+	minKeyCalls = 16
+	// KeyBuckets is the number of counters over which a router spreads the keys of its calls in progress.
+	KeyBuckets = 256
+)
+
+// Facts is what is known of a call at one place.
+type Facts struct {
+	Place Place
+	Level space.Level
+	Tried Route // a set
+	// Retry says that an earlier attempt may have taken effect.
+	Retry bool
+	Handler
+
+	// Of a caller.
+
+	// Leads says that the caller's process leads the call's group.
+	Leads bool
+	// Calls is the number of the router's calls in progress, and KeyCalls that in the counter of this call's key.
+	Calls, KeyCalls int
+	// Large says that the request is too large to share, and Script that it is a port's script.
+	Large, Script bool
+	// Probe says that the caller should learn Length anew, which only the answer to a shared request tells.
+	Probe bool
+
+	// Of a member.
+
+	// Unplaced says that the caller is of a release that does not spread its calls.
+	Unplaced bool
+	// Queued says that the routing key has a queue on the leader, and HasReplica that a follower holds the call's group.
+	Queued, HasReplica bool
+}
+
+// Handler is what a member knows of the handler of a call. A caller knows only its Length.
+type Handler struct {
+	Length Length
+	// Hosted says that it is registered and can run outside the memory of a group, and Confined that it uses only one partition.
+	Hosted, Confined bool
+	// Across says that it was added with HandleAcross.
+	Across bool
+	// LeavesGroup and LeavesRouted predict that those routes cannot finish the call.
+	LeavesGroup, LeavesRouted bool
+}
+
+// Choose returns the next route of a call.
+func Choose(f *Facts) Route {
+	switch f.Place {
+	case Caller:
+		return f.fromCaller()
+	case Leader:
+		return f.onLeader()
+	default:
+		return f.onFollower()
+	}
+}
+
+func (f *Facts) fromCaller() Route {
+	if f.Retry || f.Calls < MinCalls {
+		return Single
+	}
+	shares := !f.Leads && !f.Large && f.Level >= space.LevelIndexChecks && f.untried(Shared)
+	// The counter of a key also has its share of the calls for other keys.
+	hot := f.KeyCalls > 2+4*f.Calls/KeyBuckets
+	switch {
+	case shares && f.Probe && !f.Script:
+		return Shared
+	case f.Length != Short && !hot && !f.Script && f.untried(Spread|Shared):
+		return Spread
+	case shares && (f.Length != Long && !f.Script || f.KeyCalls > minKeyCalls):
+		return Shared
+	}
+	return Single
+}
+
+func (f *Facts) onLeader() Route {
+	switch {
+	case f.Unplaced && f.Hosted && !f.Retry && f.Length != Short && f.Level >= space.LevelGroups && f.Tried == 0:
+		return Spread
+	case f.skipsGroup() || !f.untried(InGroup):
+		if f.mayRoute() {
+			return Routed
+		}
+		return Transact
+	case f.Queued:
+		return Queue
+	case f.Hosted && f.Length != Long:
+		return Lane
+	}
+	return Alone
+}
+
+func (f *Facts) onFollower() Route {
+	onReplica := f.HasReplica && f.Tried == 0
+	switch {
+	case !f.Hosted || f.Retry:
+		return Decline
+	case onReplica && !f.skipsGroup():
+		return Alone
+	case onReplica && f.Level < space.LevelGroups:
+		return Transact
+	case f.mayRoute():
+		return Routed
+	}
+	return Decline
+}
+
+// NeedsTransact reports whether a call must not commit as a command of its group. From space.LevelMethods on that holds for a
+// retry: an earlier attempt may have run in Transact, where only the deduplication record tells.
+func (f *Facts) NeedsTransact() bool {
+	if f.Level < space.LevelMethods {
+		return f.Hosted && f.Across
+	}
+	return f.Hosted && f.Retry && !f.Confined
+}
+
+func (f *Facts) skipsGroup() bool { return f.NeedsTransact() || f.LeavesGroup }
+
+func (f *Facts) mayRoute() bool {
+	return f.Hosted && !f.Confined && !f.Retry && !f.LeavesRouted && f.Level >= space.LevelGroups && f.untried(Routed)
+}
+
+func (f *Facts) untried(routes Route) bool { return f.Tried&routes == 0 }

@@ -1,0 +1,108 @@
+package callroute
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/space"
+)
+
+// routes returns the routes of a call that every route leaves, up to one that ends it in any case.
+func routes(f Facts) (all []Route) {
+	if f.Level == 0 {
+		f.Level = space.NewestLevel
+	}
+	for range 8 {
+		r := Choose(&f)
+		if all = append(all, r); r&(Single|Transact|Decline) != 0 || r == Routed && f.Place == Follower {
+			break
+		}
+		f.Tried |= r
+	}
+	return all
+}
+
+func TestChoose(t *testing.T) {
+	short, medium, long := Handler{Hosted: true, Length: Short}, Handler{Hosted: true, Length: Medium}, Handler{Hosted: true, Length: Long}
+	with := func(change func(*Handler)) Handler {
+		h := short
+		change(&h)
+		return h
+	}
+	leaves, across := with(func(h *Handler) { h.LeavesGroup = true }), with(func(h *Handler) { h.Across = true })
+	contended := with(func(h *Handler) { h.LeavesGroup, h.LeavesRouted = true, true })
+	confined := with(func(h *Handler) { h.Confined = true })
+
+	for name, c := range map[string]struct {
+		facts Facts
+		want  []Route
+	}{
+		"an idle caller":                 {Facts{Calls: 3, Handler: long}, []Route{Single}},
+		"short calls":                    {Facts{Calls: 64, Handler: short}, []Route{Shared, Single}},
+		"medium calls":                   {Facts{Calls: 64, Handler: medium}, []Route{Spread, Shared, Single}},
+		"long calls":                     {Facts{Calls: 64, Handler: long}, []Route{Spread, Single}},
+		"a probe of a long call":         {Facts{Calls: 64, Probe: true, Handler: long}, []Route{Shared, Single}},
+		"long calls for a warm key":      {Facts{Calls: 64, KeyCalls: 8, Handler: long}, []Route{Single}},
+		"long calls for a hot key":       {Facts{Calls: 64, KeyCalls: 60, Handler: long}, []Route{Shared, Single}},
+		"a large request":                {Facts{Calls: 64, Large: true, Handler: short}, []Route{Single}},
+		"a script":                       {Facts{Calls: 64, Script: true, Probe: true}, []Route{Single}},
+		"scripts for a hot key":          {Facts{Calls: 64, KeyCalls: 60, Script: true}, []Route{Shared, Single}},
+		"a caller's retry":               {Facts{Calls: 64, Retry: true, Handler: short}, []Route{Single}},
+		"members of an earlier release":  {Facts{Calls: 64, Level: space.LevelColumns, Probe: true}, []Route{Spread, Single}},
+		"a leader's own short calls":     {Facts{Calls: 64, Leads: true, Handler: short}, []Route{Single}},
+		"a leader's own long calls":      {Facts{Calls: 64, Leads: true, Handler: long}, []Route{Spread, Single}},
+		"short on the leader":            {Facts{Place: Leader, Handler: short}, []Route{Lane, Routed, Transact}},
+		"medium on the leader":           {Facts{Place: Leader, Handler: medium}, []Route{Lane, Routed, Transact}},
+		"long on the leader":             {Facts{Place: Leader, Handler: long}, []Route{Alone, Routed, Transact}},
+		"a key with a queue":             {Facts{Place: Leader, Queued: true, Handler: short}, []Route{Queue, Routed, Transact}},
+		"a script on the leader":         {Facts{Place: Leader}, []Route{Alone, Transact}},
+		"several groups":                 {Facts{Place: Leader, Handler: leaves}, []Route{Routed, Transact}},
+		"contended in several groups":    {Facts{Place: Leader, Queued: true, Handler: contended}, []Route{Transact}},
+		"a retry on the leader":          {Facts{Place: Leader, Retry: true, Handler: short}, []Route{Transact}},
+		"a retry of a confined handler":  {Facts{Place: Leader, Retry: true, Handler: confined}, []Route{Lane, Transact}},
+		"a released client's short call": {Facts{Place: Leader, Unplaced: true, Handler: short}, []Route{Lane, Routed, Transact}},
+		"a released client's long call":  {Facts{Place: Leader, Unplaced: true, Handler: long}, []Route{Spread, Alone, Routed, Transact}},
+		"HandleAcross at an old level":   {Facts{Place: Leader, Level: space.LevelMethods - 1, Handler: across}, []Route{Transact}},
+		"a follower":                     {Facts{Place: Follower, HasReplica: true, Handler: long}, []Route{Alone, Routed}},
+		"a follower, several groups":     {Facts{Place: Follower, HasReplica: true, Handler: leaves}, []Route{Routed}},
+		"a follower, contended":          {Facts{Place: Follower, HasReplica: true, Handler: contended}, []Route{Decline}},
+		"a follower at an old level":     {Facts{Place: Follower, HasReplica: true, Level: space.LevelGroups - 1, Handler: leaves}, []Route{Transact}},
+		"a member without data":          {Facts{Place: Follower, Handler: long}, []Route{Routed}},
+		"a follower without the handler": {Facts{Place: Follower, HasReplica: true}, []Route{Decline}},
+		"a retry on a follower":          {Facts{Place: Follower, HasReplica: true, Retry: true, Handler: long}, []Route{Decline}},
+	} {
+		if got := routes(c.facts); !slices.Equal(got, c.want) {
+			t.Errorf("%s: the routes are %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestMeter(t *testing.T) {
+	var m Meter
+	for _, step := range []struct {
+		what   string
+		runs   int
+		took   time.Duration
+		stalls int
+		want   Length
+	}{
+		{"short runs", 500, 10 * time.Microsecond, 0, Short},
+		{"an interrupted run", 1, time.Second, 1, Short},
+		{"runs of 80 µs", 500, 80 * time.Microsecond, 0, Medium},
+		{"runs of 200 µs", 500, 200 * time.Microsecond, 0, Long},
+		{"short runs again", 100, 10 * time.Microsecond, 0, Short},
+		{"more of them", 500, 10 * time.Microsecond, 0, Short},
+		{"runs that never end", 0, 0, 6, Long},
+	} {
+		for range step.runs {
+			m.CountRun(step.took)
+		}
+		for range step.stalls {
+			m.CountStall()
+		}
+		if got := m.Length(); got != step.want {
+			t.Errorf("after %s the length is %d, want %d", step.what, got, step.want)
+		}
+	}
+}
