@@ -5,6 +5,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/assembly"
 	"github.com/spacegrid/spacegrid/grid/internal/handle"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 )
 
 // SinkKind is a type of external sink that a member's program supports: see Config.Sinks. Its Open
@@ -57,6 +58,14 @@ type RoutedKey = typed.RoutedKey
 // Keys is a key of several fields: their values in the order of the struct, as in Keys{1, 20, 3}. It is stored as their
 // texts, separated by colons; a backslash escapes a colon or a backslash. A [Space] converts each value to its field's type.
 type Keys = typed.Keys
+
+// Original, as an exported field of a struct, remembers the entry that a [Space] has read the struct from. Any write of the
+// struct then keeps what the program has not changed: nulls, exact digits, and the fields that the struct lacks. It is not stored.
+//
+// With it, a float field has NaN, and a read does not fail for a special value of a column that the field cannot hold, such as
+// a numeric NaN or an array of other dimensions. That field is zero. Unfit names it, Field decodes any stored field into another
+// type, and a write that has changed it fails with ErrInvalid unless you have called Replace.
+type Original = gocodec.Original
 
 // Filter selects entries. It is a [Template], a condition from [Where], or both combined with the
 // condition's method And. A nil Filter matches all entries.

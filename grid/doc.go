@@ -63,6 +63,7 @@
 //	was=name      the field's former name: both name the same stored field
 //	optional      the table of a reader's space may lack its column
 //	omitempty     a zero value is not stored, so the field is absent
+//	omitzero      the same, but an empty slice or map is stored unless it is nil
 //	orzero        filters treat an absent field as zero, as reads do: for fields that
 //	              older entries lack, or that have omitempty
 //	text          stored as a string, using MarshalText: for UUIDs and addresses

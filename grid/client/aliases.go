@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/typed"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/network/access"
 )
 
@@ -15,6 +16,7 @@ type (
 	Version     = typed.Version
 	RoutedKey   = typed.RoutedKey
 	Keys        = typed.Keys
+	Original    = gocodec.Original
 	Filter      = typed.Filter
 	Template    = typed.Template
 	Condition   = typed.Condition

@@ -139,6 +139,9 @@ func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedT
 		}
 		owned.Columns = append(owned.Columns, x)
 	}
+	if err := db.noteKeyDefaults(ctx, t, owned, found); err != nil {
+		return nil, err
+	}
 	server := "SELECT ''"
 	if strings.HasPrefix(owned.Identity, "known") {
 		server = "SELECT system_identifier FROM pg_control_system()"

@@ -72,7 +72,7 @@ func (db *database) Sequence(ctx context.Context, table int, reserved []source.I
 	for i, x := range reserved {
 		lows[i], highs[i] = x.First, x.Last
 	}
-	if err := db.pool.QueryRow(ctx, fmt.Sprintf(takenQuery, c.quoted, quote(c.Key[0])), next, lows, highs).Scan(&state.Behind, &state.Taken); err != nil {
+	if err := db.pool.QueryRow(ctx, fmt.Sprintf(takenQuery, c.quoted, quote(s.column)), next, lows, highs).Scan(&state.Behind, &state.Taken); err != nil {
 		return state, fmt.Errorf("compare %s with its sequence: %w", c.Table, err)
 	}
 	return state, nil

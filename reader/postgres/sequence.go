@@ -44,6 +44,7 @@ const rowsQuery = `SELECT ARRAY(SELECT t.%[2]s::bigint FROM %[1]s t WHERE t.%[2]
 // sequence is the sequence of a table's key.
 type sequence struct {
 	name   string // quoted for SQL, like role
+	column string
 	usable bool
 	role   string
 
@@ -52,7 +53,7 @@ type sequence struct {
 	cycles      bool
 	last        *int64 // nil before the first value, and unless the role may read it
 	readable    bool
-	numeric     bool // the key can be compared with its values
+	numeric     bool // its column can be compared with its values, and leads the key, so an index finds them
 }
 
 var _ source.Sequencer = (*database)(nil)
@@ -67,7 +68,7 @@ func (db *database) NextIDs(ctx context.Context, table, n int) ([]int64, error) 
 	var ids, taken []int64
 	err = db.pool.QueryRow(ctx, drawQuery, s.name, n).Scan(&ids, nil)
 	if err == nil && s.numeric {
-		err = db.pool.QueryRow(ctx, fmt.Sprintf(rowsQuery, c.quoted, quote(c.Key[0])), ids).Scan(&taken)
+		err = db.pool.QueryRow(ctx, fmt.Sprintf(rowsQuery, c.quoted, quote(s.column)), ids).Scan(&taken)
 	}
 	switch {
 	case sqlState(err) == sequenceLimitExceeded:
@@ -76,7 +77,7 @@ func (db *database) NextIDs(ctx context.Context, table, n int) ([]int64, error) 
 		return nil, fmt.Errorf("draw ids for %s: %w", c.Table, err)
 	case len(taken) >= len(ids):
 		return nil, fmt.Errorf("%w: sequence %s is behind the rows of %s; run: SELECT setval('%s', max(%s)::bigint) FROM %s;",
-			source.ErrNoIDs, s.name, c.Table, strings.ReplaceAll(s.name, "'", "''"), quote(c.Key[0]), c.quoted)
+			source.ErrNoIDs, s.name, c.Table, strings.ReplaceAll(s.name, "'", "''"), quote(s.column), c.quoted)
 	}
 	return slices.DeleteFunc(ids, func(id int64) bool { _, found := slices.BinarySearch(taken, id); return found }), nil
 }
@@ -90,19 +91,20 @@ func (db *database) usableSequence(ctx context.Context, c *tableConfig) (*sequen
 	return s, err
 }
 
-// sequenceOf fails with source.ErrNoIDs unless the key is one column with a sequence.
-func (db *database) sequenceOf(ctx context.Context, c *tableConfig, key []string) (s *sequence, err error) {
-	if s = new(sequence); len(key) == 1 {
-		err = db.pool.QueryRow(ctx, sequenceQuery, c.quoted, key[0]).Scan(
-			&s.name, &s.usable, &s.role, &s.start, &s.step, &s.cycles, &s.max, &s.last, &s.readable, &s.numeric)
+// sequenceOf returns the sequence of the first key column that has one. It fails with source.ErrNoIDs if none has.
+func (db *database) sequenceOf(ctx context.Context, c *tableConfig, key []string) (*sequence, error) {
+	for i, column := range key {
+		s := &sequence{column: column}
+		switch err := db.pool.QueryRow(ctx, sequenceQuery, c.quoted, column).Scan(
+			&s.name, &s.usable, &s.role, &s.start, &s.step, &s.cycles, &s.max, &s.last, &s.readable, &s.numeric); {
+		case err == nil:
+			s.numeric = s.numeric && i == 0
+			return s, nil
+		case !errors.Is(err, pgx.ErrNoRows):
+			return nil, fmt.Errorf("find the sequence of %s: %w", c.Table, err)
+		}
 	}
-	switch {
-	case len(key) != 1, errors.Is(err, pgx.ErrNoRows):
-		return nil, &source.NoSequenceError{Table: c.Table}
-	case err != nil:
-		return nil, fmt.Errorf("find the sequence of %s: %w", c.Table, err)
-	}
-	return s, nil
+	return nil, &source.NoSequenceError{Table: c.Table}
 }
 
 func (s *sequence) grant() string {

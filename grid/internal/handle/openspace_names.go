@@ -122,7 +122,7 @@ func (h *Handle) sampledName(ctx context.Context, def *space.Definition, f *goco
 
 // checking returns the layout that compares its fields with the table of a space. In a table, a field without a column is an error.
 func (h *Handle) checking(ctx context.Context, l *typed.Layout, def *space.Definition) *typed.Layout {
-	id, detached := def.ID, context.WithoutCancel(ctx)
+	id, name, detached := def.ID, def.Name, context.WithoutCancel(ctx)
 	from := typed.ColumnSource{
 		Current: func() *space.Definition {
 			current, _ := h.Router.State().SpaceByID(id)
@@ -132,6 +132,10 @@ func (h *Handle) checking(ctx context.Context, l *typed.Layout, def *space.Defin
 			ctx, cancel := context.WithTimeout(detached, columnRefreshTimeout)
 			defer cancel()
 			_ = h.Router.Agree(ctx) // the definition that is known has to do
+		},
+		Unfit: func(fields []string) {
+			h.warn("grid: fields are read as zero, because their Go types cannot hold the values of an entry; Original.Unfit names them, and writes keep them",
+				"space", name, "type", l.GoType.String(), "fields", fields)
 		},
 	}
 	if !tablemode.Is(ctx) {

@@ -12,7 +12,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
-	"github.com/spacegrid/spacegrid/internal/entry/gocodec"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -70,13 +69,13 @@ func (c *Codec) LeaseOf(v any) (time.Duration, error) {
 }
 
 // Entry encodes a value for writing to the space def, whose current definition may be nil. It is Encode followed
-// by Finish.
+// by FinishValue.
 func (c *Codec) Entry(def, current *space.Definition, v any, stored []byte) (Entry, error) {
 	e, err := c.Encode(c.KeyDefinition(def, current), v)
 	if err != nil {
 		return Entry{}, err
 	}
-	return c.Finish(current, e, stored)
+	return c.FinishValue(current, v, e, stored)
 }
 
 // Encode returns the key, the lease and the fields of a value.
@@ -96,17 +95,16 @@ func (c *Codec) Encode(def *space.Definition, v any) (Entry, error) {
 	return Entry{Key: key, Value: value, Kind: space.KindFields, Lease: lease}, err
 }
 
-// Finish merges an encoded value with the stored fields that it was read from, unless those are nil. It then
+// Finish is FinishValue for an encoding whose value is not at hand.
+func (c *Codec) Finish(current *space.Definition, e Entry, stored []byte) (Entry, error) {
+	return c.FinishValue(current, nil, e, stored)
+}
+
+// FinishValue merges the encoding of v with the stored fields that it was read from, which may be nil. It then
 // converts the result to the declared types, and rejects it if T could not decode that. The merge comes first,
 // because the zero that stands for a null may not fit its declared type.
-func (c *Codec) Finish(current *space.Definition, e Entry, stored []byte) (_ Entry, err error) {
-	switch {
-	case stored == nil:
-	case current != nil && current.Source.Number != 0:
-		e.Value, err = mergeRow(c.Plan, current, stored, e.Value)
-	default:
-		e.Value, err = c.Plan.Merge(stored, e.Value)
-	}
+func (c *Codec) FinishValue(current *space.Definition, v any, e Entry, stored []byte) (_ Entry, err error) {
+	e.Value, err = c.merged(current, v, stored, e.Value)
 	if err != nil || current == nil || len(current.Fields) == 0 {
 		return e, err
 	}
@@ -114,7 +112,7 @@ func (c *Codec) Finish(current *space.Definition, e Entry, stored []byte) (_ Ent
 	if e.Value, err = declared.Value(current, e.Key, e.Kind, value); err != nil || bytes.Equal(e.Value, value) {
 		return e, err
 	}
-	if err := c.Plan.Unmarshal(e.Value, reflect.New(c.GoType).Interface()); err != nil {
+	if _, err := c.Plan.UnmarshalEntry(e.Value, reflect.New(c.GoType).Interface()); err != nil {
 		return Entry{}, &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s could not read this entry in the types that space %q declares: %v", c.GoType, current.Name, err),
 			Hint: "give its fields the declared types",
@@ -133,10 +131,10 @@ func (c *Codec) Decode(e space.Entry, v any) error {
 	if e.Kind != space.KindFields {
 		return c.inEntry(e, &space.Error{Code: space.CodeWrongKind, Detail: "the entry holds bytes, not fields"})
 	}
-	err := c.Plan.Unmarshal(e.Value, v)
+	err := c.unmarshal(e.Value, v)
 	if err != nil {
 		if value, ok := c.withTypedKey(e.Value); ok {
-			err = c.Plan.Unmarshal(value, v)
+			err = c.unmarshal(value, v)
 		}
 	}
 	if err == nil {
@@ -191,19 +189,4 @@ func unstorable(err error, hint string) error {
 		return &space.Error{Code: space.CodeTooLarge, Detail: err.Error(), Hint: "split it over several entries"}
 	}
 	return &space.Error{Code: space.CodeInvalid, Detail: err.Error(), Hint: hint}
-}
-
-// mergeRow merges a value with the stored row that it was read from. A write that leaves out a column with a default
-// keeps its value, so a field that the program has cleared is written as zero despite omitempty.
-func mergeRow(plan *gocodec.Plan, def *space.Definition, stored, fresh []byte) ([]byte, error) {
-	merged, err := plan.MergeRow(stored, fresh)
-	if err != nil {
-		return nil, err
-	}
-	for _, column := range private.Space.ColumnRules(&def.Source).List() {
-		if merged, err = plan.WithCleared(stored, merged, column.Field); err != nil {
-			return nil, err
-		}
-	}
-	return merged, nil
 }

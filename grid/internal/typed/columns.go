@@ -23,14 +23,16 @@ type ColumnSource struct {
 	Refresh func()
 	// Warn, if set, is called for the first field without a column. Otherwise reads, filters and writes fail for it.
 	Warn func(error)
+	// Unfit, if set, is called for the first entry with values that the fields beside an Original cannot hold.
+	Unfit func(fields []string)
 }
 
 // columnCheck keeps a field without a column from being read as zero. A reader declares the columns of its table as the
 // fields of its space, so the check compares with those, once for each definition.
 type columnCheck struct {
 	ColumnSource
-	last   atomic.Pointer[columnVerdict]
-	warned atomic.Bool
+	last                  atomic.Pointer[columnVerdict]
+	warned, warnedOfUnfit atomic.Bool
 
 	refreshMu sync.Mutex // is held during a refresh, so that no read overtakes it
 	strange   []string   // the undeclared fields that have caused one

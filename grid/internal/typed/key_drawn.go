@@ -53,25 +53,10 @@ func (l *Layout) Counts(current *space.Definition) bool {
 	return l.auto >= 0 && (current == nil || current.Source.Number == 0)
 }
 
-// drawnField returns the key field of v that has to be drawn, or the zero Value. Without the option auto that is an
-// integer in a table that the grid owns, because every new entry would otherwise replace the row 0.
-func (l *Layout) drawnField(current *space.Definition, v reflect.Value) reflect.Value {
-	at := l.auto
-	if at < 0 && current != nil && current.Source.Number != 0 && !current.Source.ReadOnly && current.Key == l.keyName {
-		at = l.key
-	}
-	if at < 0 {
-		return reflect.Value{}
-	}
-	if f := v.Field(at); f.IsZero() && (l.auto >= 0 || f.CanInt() || f.CanUint()) {
-		return f
-	}
-	return reflect.Value{}
-}
-
-// Draws reports whether a write of v with these options has to draw its key. One that needs an existing entry does not.
+// Draws reports whether a write of v with these options has to go through WriteDrawn, which draws or refuses a zero in its key.
+// One that needs an existing entry does not.
 func (c *Codec) Draws(current *space.Definition, v any, options []WriteOption) bool {
-	if !c.drawnField(current, reflect.ValueOf(v).Elem()).IsValid() {
+	if z := c.zeroKeyOf(current, v); !z.drawn.IsValid() && z.refused == "" {
 		return false
 	}
 	var op space.Op
@@ -85,11 +70,15 @@ func (c *Codec) Draws(current *space.Definition, v any, options []WriteOption) b
 // has that key. Somebody may have chosen it without the grid's counter, so WriteDrawn then probes for a free one, with
 // exponential steps. A table's sequence is not moved for that. After a refusal the key is zero again.
 func (c *Codec) WriteDrawn(current *space.Definition, v any, from KeySource, write func(drawn bool) error) (err error) {
-	f := c.drawnField(current, reflect.ValueOf(v).Elem())
+	z := c.zeroKeyOf(current, v)
+	if z.refused != "" {
+		return c.errZeroKey(z.refused)
+	}
+	f := z.drawn
 	if !f.IsValid() {
 		return write(false)
 	}
-	wish := IDWish{Counter: c.Counts(current), IfSequence: c.auto < 0}
+	wish := IDWish{Counter: c.Counts(current), IfSequence: z.ifSequence}
 	for draws := range maxDraws {
 		var id int64
 		if id, err = c.draw(f, from, wish); err == nil {

@@ -22,7 +22,7 @@ const tagName = gocodec.TagName
 
 // optionsHint lists the tag options.
 const optionsHint = "key, auto, routing, group, lease, index, index=name:n, ordered, unique, notnull, maxlen=n, references=space, ondelete=action, " +
-	"was=name, optional, omitempty, orzero, text, number, decimal, date, uuid, timeofday, enum=a|b, json or nullable"
+	"was=name, optional, omitempty, omitzero, orzero, text, number, decimal, date, uuid, timeofday, enum=a|b, json or nullable"
 
 // maxLayoutDepth limits how deep nested structs are inspected.
 const maxLayoutDepth = 8
@@ -146,7 +146,7 @@ func (l *Layout) walk(t reflect.Type, prefix string, depth int) error {
 				return err
 			}
 		}
-		if !f.IsExported() && !f.Anonymous {
+		if !f.IsExported() && !f.Anonymous || f.Type == gocodec.OriginalType {
 			continue
 		}
 		stored, form := predicate.Any, gocodec.Default
@@ -256,7 +256,7 @@ func (x *layoutField) option(o string) error {
 		return x.decimal(argument)
 	case "uuid", "enum", "timeofday":
 		return x.sqlType(word, argument)
-	case "omitempty", "optional":
+	case "omitempty", "omitzero", "optional":
 		return nil
 	}
 	needs, isForm := formNeeds[gocodec.Form(word)]

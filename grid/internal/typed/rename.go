@@ -159,9 +159,14 @@ func (t Template) renamed(stored func(name string) string) Filter {
 }
 
 // marshal encodes the struct that v points to.
-func (l *Layout) marshal(v any) ([]byte, error) {
+func (l *Layout) marshal(v any) (fields []byte, err error) {
 	if l.names == nil {
-		return gocodec.Marshal(v)
+		fields, err = gocodec.Marshal(v)
+	} else {
+		fields, err = l.Plan.Marshal(v)
 	}
-	return l.Plan.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return l.Plan.KeepUnfit(v, fields)
 }

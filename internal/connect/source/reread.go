@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // Rereader is a Source that can tell what the database has made of the rows that the reader's sink wrote.
@@ -105,4 +106,6 @@ type OwnedColumn struct {
 	// Generated says that it is computed from other columns, and Triggered that a trigger is known to set it.
 	Generated bool `json:"generated,omitempty"`
 	Triggered bool `json:"triggered,omitempty"`
+	// Key is set only for a key column, but not for the sequence of a key that has no other column.
+	Key columnrule.KeyRule `json:"key,omitempty"`
 }

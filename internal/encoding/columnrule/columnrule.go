@@ -33,12 +33,24 @@ const (
 	allRules = Added<<1 - 1
 )
 
+// KeyRule says where the database takes the value of a key column from if an insert gives none.
+type KeyRule string
+
+// The key rules. A default of zero counts as none.
+const (
+	NoKeyDefault KeyRule = ""
+	KeySequence  KeyRule = "sequence" // the one from which the grid draws the table's ids
+	KeyDefault   KeyRule = "default"  // anything else
+)
+
 // Column says what the database does to the column behind a top-level field.
 type Column struct {
 	Field   string // a name, not a path
 	Rules   Rules
 	Default []byte // the encoded value that a new entry gets, or nil
 	NewName string
+	// Key is set in an item of its own, without the fields above but Field. It is encoded in place of NewName.
+	Key KeyRule
 }
 
 // Patch replaces a top-level field that still has the value Old. A nil value is an absent field.
@@ -55,9 +67,9 @@ type Table struct{ encoded string }
 func NewTable(version uint64, list []Column) Table {
 	b := binary.AppendUvarint(nil, version)
 	for _, c := range list {
-		if c.Rules != 0 {
+		if c.Rules != 0 || c.Key != NoKeyDefault {
 			b = append(appendPrefixed(b, []byte(c.Field)), byte(c.Rules))
-			b = appendPrefixed(appendPrefixed(b, c.Default), []byte(c.NewName))
+			b = appendPrefixed(appendPrefixed(b, c.Default), []byte(c.NewName+string(c.Key)))
 		}
 	}
 	return Table{encoded: string(b)}
@@ -95,6 +107,16 @@ func (t Table) All() []Column {
 	}
 	list, _ := decodeColumns([]byte(t.encoded)) // NewTable or Decode has made it
 	return list
+}
+
+// KeyRule returns the rule of the key column behind a field.
+func (t Table) KeyRule(field string) KeyRule {
+	for _, c := range t.All() {
+		if c.Field == field && c.Key != NoKeyDefault {
+			return c.Key
+		}
+	}
+	return NoKeyDefault
 }
 
 // LacksComputed reports whether the fields of an entry leave out a column to which the database gives values.
@@ -137,7 +159,9 @@ func cutColumn(b []byte) (c Column, rest []byte, ok bool) {
 		return Column{}, nil, false
 	}
 	newName, rest, ok := cutPrefixed(b)
-	c.NewName = string(newName)
+	if c.NewName = string(newName); c.Rules == 0 {
+		c.NewName, c.Key = "", KeyRule(newName)
+	}
 	return c, rest, ok && c.Rules <= allRules && (c.Default == nil || msgp.IsCanonical(c.Default))
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"time"
@@ -13,6 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
+
+// roundsToInfinity32 is the least number that no float32 is nearest to. The shortest text of the greatest one lies in between.
+const roundsToInfinity32 = 0x1.ffffffp127
 
 var errUnexported = errors.New("it is embedded, and its type is not exported")
 
@@ -115,7 +119,13 @@ func (p *Plan) readScalar(b []byte, stored msgp.Kind, v reflect.Value) (rest []b
 		}
 		return rest, ok
 	case kindFloat:
+		if stored == msgp.String {
+			return p.readNaN(b, v)
+		}
 		x, rest, err := readNumber(b, stored)
+		if math.Abs(x) < roundsToInfinity32 && v.OverflowFloat(x) {
+			x = math.Copysign(math.MaxFloat32, x)
+		}
 		if ok = err == nil && !v.OverflowFloat(x); ok {
 			v.SetFloat(x)
 		}

@@ -66,7 +66,9 @@ func (p *Plan) append(dst []byte, v reflect.Value, depth int) ([]byte, *fieldFai
 	case kindUint:
 		return msgp.AppendUint(dst, v.Uint()), nil
 	case kindFloat:
-		if math.IsNaN(v.Float()) {
+		if math.IsNaN(v.Float()) && p.ofColumn {
+			return msgp.AppendString(dst, notANumber), nil
+		} else if math.IsNaN(v.Float()) {
 			return nil, unstorable(msgp.ErrNaN)
 		}
 		return msgp.AppendFloat(dst, v.Float()), nil

@@ -25,6 +25,8 @@ type structInfo struct {
 	locks   bool // it has a lock, which its methods may take
 	asArray bool
 	omits   bool // some field has omitempty
+	// original is the index of the field of type Original, or nil.
+	original []int
 }
 
 // structField is a stored field of a struct, or of a struct that it embeds.
@@ -35,7 +37,8 @@ type structField struct {
 	index     []int
 	goType    reflect.Type
 	form      Form
-	omitEmpty bool
+	omitEmpty bool // also set by omitzero
+	omitZero  bool
 	plan      *Plan
 }
 
@@ -48,6 +51,10 @@ func (p *Plan) readFields(outer []reflect.Type) {
 	for f := range p.goType.Fields() {
 		tag := tagparser.Parse(cmp.Or(f.Tag.Get("msgpack"), f.Tag.Get(TagName)))
 		p.locks = p.locks || isLock(f.Type)
+		if f.Type == OriginalType && f.IsExported() {
+			p.original = f.Index
+			continue
+		}
 		if tag.Name == "-" {
 			continue
 		}
@@ -63,7 +70,9 @@ func (p *Plan) readFields(outer []reflect.Type) {
 		x := &structField{
 			name: name, key: msgp.AppendString(nil, name), index: f.Index, goType: f.Type, form: formOf(f),
 			omitEmpty: omitAll || tag.HasOption("omitempty"), was: formerName(f),
+			omitZero: slices.Contains(strings.Split(f.Tag.Get(TagName), ",")[1:], "omitzero"),
 		}
+		x.omitEmpty = x.omitEmpty || x.omitZero
 		if f.Anonymous && p.embed(f, x, tag, outer) {
 			continue
 		}
@@ -187,7 +196,15 @@ func (p *Plan) omitted(f *structField, v reflect.Value, depth int) bool {
 		return false
 	}
 	x, ok := f.in(v)
-	return !ok || f.omitEmpty && f.plan.empty(x, depth)
+	return !ok || f.leavesOut(x, depth)
+}
+
+// leavesOut reports whether the field's tag omits a value of it.
+func (f *structField) leavesOut(v reflect.Value, depth int) bool {
+	if f.omitZero && nilable(v) {
+		return v.IsNil()
+	}
+	return f.omitEmpty && f.plan.empty(v, depth)
 }
 
 // zeroReporter is a type that says itself when it is empty.

@@ -197,6 +197,9 @@ func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
 	case Decimal:
 		return p.marshaledDecimal(v)
 	case Date:
+		if p.ofColumn && timeIn(v).IsZero() {
+			return appendDate(nil, timeIn(v).UTC()), nil
+		}
 		return marshaledDate(timeIn(v))
 	case Text:
 		b, err = TextOf(v)

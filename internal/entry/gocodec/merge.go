@@ -3,6 +3,7 @@ package gocodec
 import (
 	"bytes"
 	"iter"
+	"reflect"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -23,19 +24,25 @@ func (p *Plan) MergeRow(stored, fresh []byte) ([]byte, error) {
 	return p.merge(stored, fresh, keepAbsent)
 }
 
-// WithCleared returns the result of MergeRow with an explicit zero for a top-level field that the program has cleared
-// and omitempty has left out. It is for a field that would otherwise keep its stored value.
-func (p *Plan) WithCleared(stored, merged []byte, name string) ([]byte, error) {
-	f := p.direct().byName[name]
-	_, had := msgp.Field(stored, name)
-	if _, has := msgp.Field(merged, name); has || !had || f == nil || !f.omitEmpty || f.name != name {
-		return merged, nil
+// WithOmitted returns fresh, the encoding of the struct that pointer points to, with a top-level field that its tag has left
+// out, unless stored lacks it too and it is zero. It prepares MergeRow for a field that would otherwise keep its stored value.
+func (p *Plan) WithOmitted(pointer any, stored, fresh []byte, name string) ([]byte, error) {
+	f := p.byName[name]
+	if _, has := msgp.Field(fresh, name); has || f == nil || !f.omitEmpty || f.name != name || !p.record() {
+		return fresh, nil
 	}
-	null := msgp.AppendNil(nil)
-	if zero := f.plan.recoded(null, f.plan); zero != nil {
-		return msgp.SetField(nil, merged, name, zero)
+	x, ok := f.in(reflect.ValueOf(pointer).Elem())
+	if !ok {
+		x = reflect.Zero(f.goType)
 	}
-	return msgp.SetField(nil, merged, name, null)
+	if _, had := msgp.Field(stored, name); !had && (!nilable(x) || x.IsNil()) {
+		return fresh, nil
+	}
+	value, failed := f.plan.marshal(x)
+	if failed != nil {
+		return nil, failed.in(name).err()
+	}
+	return msgp.SetField(nil, fresh, name, value)
 }
 
 // absentRule says what becomes of a field that the stored value lacks and the program has left at zero.
@@ -130,7 +137,7 @@ func (p *Plan) keptOfOmitted(key, stored []byte, absent absentRule) []byte {
 		return nil
 	}
 	switch f := p.listed[at]; {
-	case f.omitEmpty && f.plan.readsAsEmpty(stored) && !f.plan.direct().predatesForm(stored):
+	case f.omitEmpty && f.readsAsOmitted(stored) && !f.plan.direct().predatesForm(stored):
 		return stored
 	case f.plan.record() && msgp.KindOf(stored) == msgp.Map:
 		if extra := f.plan.appendMerged(nil, stored, msgp.AppendMapHeader(nil, 0), absent); !isEmptyMap(extra) {

@@ -41,11 +41,11 @@ func (p *Plan) isZero(fresh []byte) bool {
 	return msgp.KindOf(fresh) == msgp.Nil || bytes.Equal(p.recoded(msgp.AppendNil(nil), p), fresh)
 }
 
-// readsAsEmpty reports whether omitempty leaves out what is read from a stored value.
-func (p *Plan) readsAsEmpty(stored []byte) bool {
-	v := reflect.New(p.goType).Elem()
-	_, failed := p.read(stored, v)
-	return failed == nil && p.empty(v, 1)
+// readsAsOmitted reports whether the field's tag leaves out what is read from a stored value.
+func (f *structField) readsAsOmitted(stored []byte) bool {
+	v := reflect.New(f.goType).Elem()
+	_, failed := f.plan.read(stored, v)
+	return failed == nil && f.leavesOut(v, 1)
 }
 
 // predatesForm reports whether a value was stored without the tag option that the type has now.

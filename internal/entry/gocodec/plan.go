@@ -18,6 +18,7 @@ type Plan struct {
 	// writes and reads are chosen independently, because a type may have only one method of a pair.
 	writes, reads codecMethod
 	marshalerInfo
+	ofColumn bool // see forColumn
 
 	key, elem *Plan // of a map; elem also of a pointer, slice or array
 	structInfo
@@ -121,7 +122,9 @@ func (c planCompiler) compile(t reflect.Type, form Form) *Plan {
 			f.plan = c.compile(f.goType, f.form)
 		}
 		for _, f := range p.listed {
-			f.plan = c.compile(f.goType, f.form)
+			if f.plan = c.compile(f.goType, f.form); p.original != nil {
+				f.plan = f.plan.forColumn(msgp.MaxDepth)
+			}
 		}
 	}
 	return p
