@@ -98,12 +98,12 @@ func (v txSpaceCore) writeKeyed(value any, options []WriteOption) error {
 		}
 		e.Lease, keepLease = op.Lease, op.Flags&space.FlagKeepLease != 0
 	}
-	return v.tx.writeTyped(&v.s.def, current, &v.s.codec, e, keepLease)
+	return v.tx.writeTyped(&v.s.def, current, &v.s.codec, value, e, keepLease)
 }
 
 // writeTyped writes the encoding of a Go value, merged with the entry if the transaction has read that. current
 // may be nil.
-func (tx *Tx) writeTyped(def, current *space.Definition, codec *typed.Codec, e Entry, keepLease bool) (err error) {
+func (tx *Tx) writeTyped(def, current *space.Definition, codec *typed.Codec, value any, e Entry, keepLease bool) (err error) {
 	if keepLease {
 		if _, err := tx.read(def.Name, e.Key, false); err != nil && !errors.Is(err, ErrNotFound) {
 			return err
@@ -124,7 +124,7 @@ func (tx *Tx) writeTyped(def, current *space.Definition, codec *typed.Codec, e E
 			stored = x.given
 		}
 	}
-	if e, err = codec.Finish(current, e, stored); err != nil {
+	if e, err = codec.FinishValue(current, value, e, stored); err != nil {
 		return err
 	}
 	if present && keepLease {

@@ -79,7 +79,7 @@ func writeIn(tx *Tx, spaceName string, v any) error {
 		return err
 	}
 	if def.Source.Number == 0 {
-		return tx.writeTyped(def, nil, &c, e, false)
+		return tx.writeTyped(def, nil, &c, v, e, false)
 	}
-	return tx.writeTyped(def, def, &c, e, false)
+	return tx.writeTyped(def, def, &c, v, e, false)
 }
