@@ -219,9 +219,9 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 		return err
 	}
 	want := *def
-	private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(true)))
+	private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.withKeyDefaults(t.record.columns(true))))
 	if t.tooLarge = want.Validate() != nil; t.tooLarge {
-		private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(false)))
+		private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.withKeyDefaults(t.record.columns(false))))
 	}
 	if err := want.Validate(); err != nil {
 		return databaseError{fmt.Errorf("the sink waits, because the space has no room for the state of the columns (map fewer, or turn enforce off): %w", err)}
