@@ -45,6 +45,9 @@ func (t *Table) readConstraints(ctx context.Context, conn *pgx.Conn) (err error)
 	if t.ForeignKeys, err = collect(ctx, conn, pgx.RowToStructByPos[ForeignKey], foreignKeysQuery, t.OID); err != nil {
 		return err
 	}
+	if err := t.readStructDetails(ctx, conn); err != nil {
+		return err
+	}
 	t.Checks, err = collect(ctx, conn, pgx.RowToStructByPos[Check], checksQuery, t.OID)
 	for i := range t.Checks {
 		t.Checks[i].Condition = t.translate(t.Checks[i].SQL)

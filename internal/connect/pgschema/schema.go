@@ -58,6 +58,7 @@ type Table struct {
 	// Only Schema sets these.
 	ForeignKeys []ForeignKey
 	Checks      []Check
+	StructDetails
 	// Rows is the estimate of the table's statistics.
 	Rows int64
 }
