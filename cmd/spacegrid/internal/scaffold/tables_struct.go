@@ -11,14 +11,22 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
 
-// tagWord matches the names and labels that a tag can hold.
-var tagWord = regexp.MustCompile(`^[\pL\pN_]([\pL\pN_ $%#/+-]*[\pL\pN_$%#+])?$`)
+var (
+	// tagWord matches the names of constraints and the labels that a tag can hold.
+	tagWord = regexp.MustCompile(`^[\pL\pN_]([\pL\pN_ $%#/+-]*[\pL\pN_$%#+])?$`)
+	// tagName matches the names of columns that a tag can hold, if they do not end with a blank.
+	tagName = regexp.MustCompile(`^[\pL\pN\p{Sc}_%#@(][\pL\pM\pN\p{Sc}_ %#@()/+*?!&<>°-]*$`)
+)
+
+// originalType is the type of the last field, which has no column. It makes a write keep what the other fields cannot hold.
+const originalType = "grid.Original"
 
 // field is the field of a struct for one column.
 type field struct {
 	Name, Type string
 	column     *tablefit.Column
 	detail     *pgschema.Detail
+	dimensions int // of an array, as it was declared
 	key        bool
 	options    []string
 	references bool
@@ -26,6 +34,9 @@ type field struct {
 
 // Tag returns the field's tag.
 func (f *field) Tag() string {
+	if f.Type == originalType {
+		return "`grid:\"-\" json:\"-\"`"
+	}
 	return "`grid:" + strconv.Quote(strings.Join(append([]string{f.column.Name}, f.options...), ",")) + "`"
 }
 
@@ -54,7 +65,7 @@ func whyNoField(c *tablefit.Column) string {
 	switch {
 	case c.Kind == "":
 		return "its type " + c.Type + " has no mapping, or the role may not select it"
-	case !tagWord.MatchString(c.Name):
+	case !tagName.MatchString(c.Name) || strings.HasSuffix(c.Name, " "):
 		return "a tag cannot hold its name"
 	}
 	return ""
@@ -62,7 +73,7 @@ func whyNoField(c *tablefit.Column) string {
 
 // addFields adds the fields of the key in its order, and then the others in that of the table.
 func (t *table) addFields() {
-	order, taken := slices.Clone(t.Key), names{}
+	order, taken, drawn := slices.Clone(t.Key), names{}, t.drawnColumn()
 	for _, c := range t.Columns {
 		if !slices.Contains(t.Key, c.Name) && !slices.Contains(t.Omit, c.Name) {
 			order = append(order, c.Name)
@@ -75,21 +86,40 @@ func (t *table) addFields() {
 			continue
 		}
 		f := &field{Name: taken.unique(goName(name)), column: &t.Columns[i], detail: &t.Details[i], key: slices.Contains(t.Key, name)}
-		f.setRole(len(t.Key) == 1)
+		if i < len(t.Dimensions) {
+			f.dimensions = t.Dimensions[i]
+		}
+		f.setRole(name == drawn)
 		f.setType()
-		t.Fields = append(t.Fields, f)
+		if t.Fields = append(t.Fields, f); f.key && f.detail.Computed && name != drawn {
+			t.Notes = append(t.Notes, fmt.Sprintf("The grid does not draw the default of the key column %s, so give it a value.", name))
+		}
 	}
+	t.Fields = append(t.Fields, &field{Name: taken.unique("Original"), Type: originalType, column: &tablefit.Column{}, detail: &pgschema.Detail{}})
+}
+
+// drawnColumn returns the key column whose zero the grid draws, or "": the first with a sequence, or else a UUID with a default.
+func (t *table) drawnColumn() (name string) {
+	for _, key := range t.Key {
+		switch i := slices.IndexFunc(t.Columns, func(c tablefit.Column) bool { return c.Name == key }); {
+		case t.Columns[i].Sequence && t.Columns[i].Kind == tablefit.Int:
+			return key
+		case name == "" && t.Details[i].Computed && t.Columns[i].Kind == tablefit.UUID:
+			name = key
+		}
+	}
+	return name
 }
 
 // setRole adds the options that say who gives the field its value.
-func (f *field) setRole(singleKey bool) {
+func (f *field) setRole(drawn bool) {
 	switch c := f.column; {
-	case f.key && singleKey && (c.Sequence && c.Kind == tablefit.Int || f.detail.Computed && c.Kind == tablefit.UUID):
+	case drawn:
 		f.options = []string{"key", "auto"}
 	case f.key:
 		f.options = []string{"key"}
 	case f.detail.Computed:
-		f.options = []string{"omitempty"}
+		f.options = []string{"omitzero"}
 	case c.Required:
 		f.options = []string{"notnull"}
 	}
@@ -102,6 +132,7 @@ func (f *field) setType() {
 	zeroIsValue := true
 	switch {
 	case c.Array:
+		goType = strings.Repeat("[]", max(f.dimensions-1, 0)) + goType
 	case c.Kind == tablefit.Decimal && f.key: // a key keeps its trailing zeros
 		goType, option = "string", ""
 	case c.Kind == tablefit.Decimal && d.Precision > 0:
@@ -141,6 +172,13 @@ func (t *table) fieldsOf(columns []string) (fields []*field) {
 }
 
 func (t *table) addUniqueIndexes() {
+	for _, x := range t.Untagged {
+		kind := "unique index"
+		if x.Exclusion {
+			kind = "constraint"
+		}
+		t.Notes = append(t.Notes, fmt.Sprintf("No tag declares the %s %s: %s", kind, x.Name, x.SQL))
+	}
 	for _, x := range t.Indexes {
 		if !x.Unique || slices.Equal(x.Columns, t.Key) {
 			continue

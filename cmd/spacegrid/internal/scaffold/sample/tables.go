@@ -47,12 +47,13 @@ func (t *tables) counters() map[string]func(context.Context, grid.Filter) (int64
 type Show struct {
 	_ struct{} `grid:"Shows_type_check" check:"type in ('2d', '3d')"`
 
-	Id       string    `grid:"Id,key,auto,uuid"`
-	Type     string    `grid:"type,notnull,maxlen=4"`
-	FirstDay time.Time `grid:"first day,notnull,date,unique=one_a_day:1"`
-	Starts   *string   `grid:"starts,timeofday,unique=one_a_day:2"`
-	X2nd     *string   `grid:"2nd,maxlen=2"`
-	Lasts    *string   `grid:"lasts"`
+	Id       string        `grid:"Id,key,auto,uuid"`
+	Type     string        `grid:"type,notnull,maxlen=4"`
+	FirstDay time.Time     `grid:"first day,notnull,date,unique=one_a_day:1"`
+	Starts   *string       `grid:"starts,timeofday,unique=one_a_day:2"`
+	X2nd     *string       `grid:"2nd,maxlen=2"`
+	Lasts    *string       `grid:"lasts"`
+	Original grid.Original `grid:"-" json:"-"`
 }
 
 // Category is a row of the table categories.
@@ -60,9 +61,10 @@ type Show struct {
 // Column api_key of table categories looks like a secret, so Omit keeps it out of the grid.
 // Column place is left out: its type point3 has no mapping, or the role may not select it.
 type Category struct {
-	ID      int16  `grid:"id,key,auto"`
-	Name    string `grid:"name,notnull,maxlen=15,unique"`
-	Picture []byte `grid:"picture"`
+	ID       int16         `grid:"id,key,auto"`
+	Name     string        `grid:"name,notnull,maxlen=15,unique"`
+	Picture  []byte        `grid:"picture"`
+	Original grid.Original `grid:"-" json:"-"`
 }
 
 // Film is a row of the table films.
@@ -76,25 +78,27 @@ type Film struct {
 	CategoryID *int16           `grid:"category_id,references=categories,ondelete=setnull"`
 	SequelOf   *int32           `grid:"sequel_of,references=films"`
 	Released   *int32           `grid:"released"`
-	Rate       *decimal.Decimal `grid:"rate,omitempty,decimal=4:2"`
-	Rating     *string          `grid:"rating,omitempty,enum=G|PG-13|R"`
-	Active     *bool            `grid:"active,omitempty"`
+	Rate       *decimal.Decimal `grid:"rate,omitzero,decimal=4:2"`
+	Rating     *string          `grid:"rating,omitzero,enum=G|PG-13|R"`
+	Active     *bool            `grid:"active,omitzero"`
 	Features   []string         `grid:"features"`
 	Words      *string          `grid:"words"`
 	Extra      any              `grid:"extra"`
 	Score      *float32         `grid:"score"`
 	Copies     *int64           `grid:"copies"`
-	Updated    time.Time        `grid:"updated,omitempty"`
-	Shout      *string          `grid:"shout,omitempty"`
+	Updated    time.Time        `grid:"updated,omitzero"`
+	Shout      *string          `grid:"shout,omitzero"`
+	Original   grid.Original    `grid:"-" json:"-"`
 }
 
 // Payment is a row of the table payments.
 type Payment struct {
-	Paid    time.Time       `grid:"paid,key"`
-	ID      int32           `grid:"id,key"`
-	Seat    int32           `grid:"seat,notnull,references=sales_seats:2,ondelete=cascade"`
-	SeatRow int32           `grid:"seat_row,notnull,references=sales_seats:1"`
-	Amount  decimal.Decimal `grid:"amount,notnull,decimal"`
+	Paid     time.Time       `grid:"paid,key"`
+	ID       int32           `grid:"id,key,auto"`
+	Seat     int32           `grid:"seat,notnull,references=sales_seats:2,ondelete=cascade"`
+	SeatRow  int32           `grid:"seat_row,notnull,references=sales_seats:1"`
+	Amount   decimal.Decimal `grid:"amount,notnull,decimal"`
+	Original grid.Original   `grid:"-" json:"-"`
 }
 
 // SalesSeat is a row of the table sales.seats.
@@ -102,7 +106,8 @@ type SalesSeat struct {
 	_ struct{} `grid:"seats_check" check:"seat_no <= row_no"`
 	_ struct{} `grid:"seats_state_check" check:"state <> 'gone'"`
 
-	RowNo  int32   `grid:"row_no,key"`
-	SeatNo int32   `grid:"seat_no,key"`
-	State  *string `grid:"state"`
+	RowNo    int32         `grid:"row_no,key"`
+	SeatNo   int32         `grid:"seat_no,key"`
+	State    *string       `grid:"state"`
+	Original grid.Original `grid:"-" json:"-"`
 }
