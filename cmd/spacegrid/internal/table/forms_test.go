@@ -450,6 +450,7 @@ func TestNotes(t *testing.T) {
 		"45321.25|45322":              `--type "cell=time" reads them: 45321.25 is 2024-01-30T06:00:00Z`,
 		"$5|$12.50":                   `"$5" is kept as text, as are all numbers with a unit`,
 		"[1]|{}|2":                    `"[1]" is kept as text; --type "cell=json"`,
+		"(3.50)|(12.00)":              `"(3.50)" is kept as text, as every number is in brackets; --type "cell=float"`,
 		"3 mm|4 mm":                   `"3 mm" is kept`,
 		" x|y":                        "1 cells have spaces around them",
 		"31/01/2024|2024-01-31 10:00": "written in several ways",

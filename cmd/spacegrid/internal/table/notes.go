@@ -32,6 +32,7 @@ func (e *evidence) notes(c *Column, given bool) []string {
 		case e.bytea.all():
 			note("%.40q is kept as text; %s reads it as PostgreSQL's bytea", e.first.cell, as(Bytes))
 		case e.brackets > 0 && e.brackets == e.numbers.fits && e.numbers.all():
+			note("%.40q is kept as text, as every number is in brackets; %s reads them as negative numbers", e.first.cell, as(Float))
 		case e.serial.row > 0 && e.moments.fits > 0 && e.dated.fits > e.dated.misfits:
 			day, clock, _ := dayNumber(e.serial.cell)
 			t := Date
