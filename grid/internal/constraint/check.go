@@ -30,6 +30,7 @@ type Txn interface {
 type Entry struct {
 	Key, Fields []byte
 	Hidden      bool
+	Leased      bool // it has a lease that ends
 }
 
 // Change is what a transaction has done to one entry since the constraints last held.
@@ -81,13 +82,32 @@ func Verify(tx Txn, def *space.Definition, rule *space.Constraint, key []byte) e
 	return c.writeReservations()
 }
 
-// Seize reserves the value that an entry has now, whoever else has it.
-func Seize(tx Txn, def *space.Definition, u *space.Constraint, key []byte) error {
-	e, err := tx.Read(def, key)
-	if reservation := Reservation(def, u, e.Fields); err == nil && reservation != nil {
-		return tx.Reserve(reservation, key)
+// Seize reserves the value that an entry has now, whoever else has it. It returns the key of that other entry, or nil.
+func Seize(tx Txn, def *space.Definition, u *space.Constraint, key []byte) (displaced []byte, err error) {
+	reservation, other, err := rivalOf(tx, def, u, key)
+	if err != nil || reservation == nil {
+		return nil, err
 	}
-	return err
+	return other, tx.Reserve(reservation, key)
+}
+
+// Inherit reserves the value that an entry has now, unless another entry holds it. It returns the key of that one, or nil.
+func Inherit(tx Txn, def *space.Definition, u *space.Constraint, key []byte) (holder []byte, err error) {
+	reservation, other, err := rivalOf(tx, def, u, key)
+	if err != nil || reservation == nil || other != nil {
+		return other, err
+	}
+	return nil, tx.Reserve(reservation, key)
+}
+
+// rivalOf returns the reservation of an entry's value, and the key of another entry for which that counts. Either may be nil.
+func rivalOf(tx Txn, def *space.Definition, u *space.Constraint, key []byte) (reservation, other []byte, err error) {
+	e, err := tx.Read(def, key)
+	if reservation = Reservation(def, u, e.Fields); err != nil || reservation == nil {
+		return nil, nil, err
+	}
+	holder, err := (&checker{tx: tx}).holder(def, u, reservation, key)
+	return reservation, bytes.Clone(holder.Key), err
 }
 
 // Release deletes a reservation of a space unless it counts. def is nil for a space that has been dropped.

@@ -9,7 +9,8 @@
 //
 // A reservation counts only while its holder still has the value. So deletes, takes and expiry need not touch it, and
 // package verifier removes the stale ones later. Until that package has reserved the values of the entries that are older
-// than a constraint, a write also searches the space.
+// than a constraint, a write also searches the space. Two entries of a reader's space may have one value, if the database has
+// refused one of them. That package then hands the reservation to the other when its holder gives up the value.
 //
 // # Foreign keys
 //

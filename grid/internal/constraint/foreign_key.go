@@ -42,9 +42,15 @@ func (c *checker) checkParent(rule *space.Constraint, change *Change) error {
 			Code: space.CodeClaimed, Detail: fmt.Sprintf("entry %.128q refers to an entry of space %q that is claimed or delayed", change.Key, parent.Name),
 			Hint: "nothing was written; write it after the claim, or in the transaction that acknowledges and rewrites that entry",
 		}
+	case Vanishes(parent, found.Leased):
+		return private.Space.Because(violation(change.Def.Name, rule),
+			"entry %.128q refers to an entry of space %q that has a lease from before the constraint, and could vanish; write that one again without a lease", change.Key, parent.Name)
 	}
 	return nil
 }
+
+// Vanishes reports whether an entry is no parent because of its lease. The row of a table stays when that ends.
+func Vanishes(parent *space.Definition, leased bool) bool { return leased && parent.Source.Number == 0 }
 
 // ParentFields returns the fields of parent to which a foreign key of child refers. It is nil for one that is left to the database.
 func ParentFields(parent, child *space.Definition, rule *space.Constraint) []string {
@@ -146,7 +152,7 @@ func (c *checker) checkChildren(rule *space.Constraint, change *Change) error {
 	if err != nil || len(children) == 0 {
 		return err
 	}
-	if successor, err := c.findParent(change.Def, rule.Fields, values); err != nil || successor.Fields != nil {
+	if successor, err := c.findParent(change.Def, rule.Fields, values); err != nil || successor.Fields != nil && !Vanishes(change.Def, successor.Leased) {
 		return err
 	}
 	return private.Space.Because(violation("", rule), "its entries still refer to entry %.128q of space %q", change.Key, change.Def.Name)

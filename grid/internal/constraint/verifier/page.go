@@ -96,7 +96,7 @@ func (v *Verifier) insert(ctx context.Context, inserts map[space.PartitionID][]s
 	return refused, nil
 }
 
-// findParents returns the keys of the entries whose parent a read by key does not find.
+// findParents returns the keys of the entries whose parent a read by key does not find, or finds with a lease.
 func (v *Verifier) findParents(ctx context.Context, def *space.Definition, rule *space.Constraint, page []space.Entry) (unsettled [][]byte, err error) {
 	parent, exists := v.Router.State().Space(rule.Parent)
 	if !exists {
@@ -121,7 +121,7 @@ func (v *Verifier) findParents(ctx context.Context, def *space.Definition, rule 
 		return nil, err
 	}
 	for i, l := range lookups {
-		if !constraint.IsParent(parent, fields, rule, children[i].Value, l.Found.Entry.Value) {
+		if !constraint.IsParent(parent, fields, rule, children[i].Value, l.Found.Entry.Value) || constraint.Vanishes(parent, l.Found.Entry.Deadline != space.Never) {
 			unsettled = append(unsettled, children[i].Key)
 		}
 	}
