@@ -128,7 +128,7 @@ func (tx *Tx) actOnChildren(def *space.Definition, removed []byte) error {
 			}
 		}
 		if err != nil {
-			return err
+			return tx.actionFailed(def, rule, err)
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func (tx checkedTx) Read(def *space.Definition, key []byte) (constraint.Entry, e
 	}
 	x := tx.lookup(txnKey{def.ID, string(key)})
 	if x.present || x.written || x.acks() || def.Source.ReadOnly { // nothing claims the entries of such a space
-		return constraint.Entry{Key: key, Fields: x.left()}, nil
+		return constraint.Entry{Key: key, Fields: x.left(), Leased: x.entry.Deadline != space.Never}, nil
 	}
 	jobs, err := tx.source.jobs()
 	if err != nil {
@@ -185,7 +185,7 @@ func (tx checkedTx) Search(def *space.Definition, condition []byte, one bool) ([
 	tx.partial = partial
 	entries := make([]constraint.Entry, len(found))
 	for i := range found {
-		entries[i] = constraint.Entry{Key: found[i].Key, Fields: found[i].Value}
+		entries[i] = constraint.Entry{Key: found[i].Key, Fields: found[i].Value, Leased: found[i].Deadline != space.Never}
 	}
 	return entries, err
 }
