@@ -140,7 +140,7 @@ func Aborted(n, failed int, err *space.Error) space.Reply {
 // Refused returns the result of an operation that has failed, with the explanation that a partition would give.
 func Refused(err *space.Error) space.Result {
 	result := space.Result{Code: err.Code}
-	if err.Detail != "" && (err.Code == space.CodeInvalid || err.Code == space.CodeLoading) {
+	if err.Detail != "" && (err.Code == space.CodeInvalid || err.Code == space.CodeLoading || err.Code == space.CodeTooLarge) {
 		result.Entries = []space.Entry{{Value: []byte(err.Detail)}}
 	}
 	return result
