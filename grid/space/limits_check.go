@@ -41,7 +41,7 @@ func (r *Result) Err() error {
 }
 
 func (r *Result) explained() bool {
-	return (r.Code == CodeInvalid || r.Code == CodeLoading) && len(r.Entries) == 1
+	return (r.Code == CodeInvalid || r.Code == CodeLoading || r.Code == CodeTooLarge) && len(r.Entries) == 1
 }
 
 func explainedError(code Code, detail string) *Error {
@@ -49,6 +49,8 @@ func explainedError(code Code, detail string) *Error {
 	switch _, violation := err.constraint(); {
 	case code == CodeLoading:
 		err.Hint = awaitedHint
+	case code == CodeTooLarge:
+		err.Hint = "nothing was written"
 	case violation:
 		err.Hint = constraintHint
 	case strings.HasSuffix(detail, uncheckedDetail):
