@@ -25,6 +25,9 @@ func (p *plan) noteRepeated(s *step, sets bool) {
 	if !l.existing.ofReader || !l.traits.acted() || l.traits.policies || s.kind != stepUpdate {
 		return
 	}
+	if sets && len(l.traits.nulled) > 0 && p.o.readerRuns(s) {
+		p.beside.note(s)
+	}
 	if !sets && s.change.Op == space.Updated && s.change.Deadline == 0 && !s.unmapped {
 		p.repeated[s.row()] = s
 	}
@@ -32,14 +35,18 @@ func (p *plan) noteRepeated(s *step, sets bool) {
 
 // checkRepeatedBeforeDelete checks the repeated writes so far, whose rows a later delete may rightly change.
 func (p *plan) checkRepeatedBeforeDelete() {
-	if repeated := p.repeated; len(repeated) > 0 {
+	repeated, beside := p.repeated, p.beside
+	if p.beside = (besideWrites{afterDelete: true}); len(repeated)+len(beside.steps) > 0 {
 		p.repeated = map[rowID]*step{}
-		p.barrier(statement{call: func() error { return p.o.checkRepeated(repeated) }})
+		p.barrier(statement{call: func() error { return p.o.checkRepeated(repeated, beside) }})
 	}
 }
 
 // checkRepeated refuses a write whose row is gone, or has lost a reference that its entry has.
-func (o *orderedSession) checkRepeated(repeated map[rowID]*step) error {
+func (o *orderedSession) checkRepeated(repeated map[rowID]*step, beside besideWrites) error {
+	if err := o.checkBeside(beside); err != nil {
+		return err
+	}
 	steps := slices.Collect(maps.Values(repeated))
 	found, err := o.probeWhere(steps, false, (*layout).keepsReferences)
 	if err != nil {

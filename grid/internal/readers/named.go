@@ -239,7 +239,13 @@ func (t *ownedTable) followCascades(ctx context.Context, def *space.Definition, 
 			patches, _ = (&rereadPolicy{all: true}).patches(s.entry.Value, s.row.Value, func(string) bool { return false })
 		}
 		op := private.Space.PatchOp(def, &s.entry, patches)
-		switch {
+		switch kept := t.judgeKept(s); {
+		case kept == keptWaiting:
+			found.busy[table] = string(s.Key)
+			continue
+		case kept == keptStuck:
+			found.stuck[table] = string(s.Key)
+			continue
 		case s.entry.Version == 0 && !s.unread:
 			// This removes nothing. It fails if a claim hides the entry, and also if that claim has ended since the read.
 			op = space.Op{Code: space.OpDeleteRow, Mode: space.ModeInsert, Space: def.ID, Target: t.reader.Number, Key: s.Key}

@@ -82,6 +82,8 @@ type waitingKeys struct {
 	// obsolete has the sink's records that can be removed, and rejections counts the entries that got their rows back meanwhile.
 	obsolete   map[string]source.RowRecord
 	rejections int
+	// kept has the version of each of the sink's records that judgeKept has handed over.
+	kept map[string]string
 	verbatimState
 	counterState
 }
@@ -90,6 +92,7 @@ type waitingKeys struct {
 func (w *waitingKeys) forget() {
 	w.keys, w.epoch, w.differing, w.uncounted = map[string]*waitingKey{}, w.epoch+1, 0, 0
 	w.floor, w.obsolete, w.additions = make([]space.Seq, len(w.at)), map[string]source.RowRecord{}, 0
+	w.kept = map[string]string{}
 	w.verbatimState = verbatimState{doubted: make([]space.Seq, len(w.at)), urgent: true}
 	for p := range w.at {
 		w.floor[p] = w.at[p].Seq

@@ -13,7 +13,7 @@ type NameReason int64
 
 // The reasons for naming a key.
 const (
-	// NamedCascade means that the action of a foreign key has deleted or changed the row.
+	// NamedCascade means that the action of a foreign key has deleted or changed the row, or that a trigger has changed or kept it.
 	NamedCascade NameReason = 1
 	// NamedField means that the entry was written with a field that has no column.
 	NamedField NameReason = 2
