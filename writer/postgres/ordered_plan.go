@@ -60,6 +60,7 @@ type plan struct {
 	unwritten []*step
 	// repeated are the writes since the last delete that have left their entries as they were: see checkRepeated.
 	repeated map[rowID]*step
+	beside   besideWrites
 }
 
 // rowID names a row of an existing table by its entry's key.
@@ -320,7 +321,7 @@ func (p *plan) send() error {
 		}
 		rest = rest[n:]
 	}
-	if err := p.o.checkRepeated(p.repeated); err != nil {
+	if err := p.o.checkRepeated(p.repeated, p.beside); err != nil {
 		return err
 	}
 	if err := p.o.writeItems(p.unobserved); err != nil {
@@ -402,6 +403,9 @@ func (p *plan) checkUnwritten() error {
 		}
 		if err := p.o.skipped(s.layout, s.layout.traits.rowSkipping, what, s.change.Key); err != nil {
 			return &stepError{s, 1, err}
+		}
+		if err := p.o.nameKept(s); err != nil {
+			return err
 		}
 	}
 	return nil
