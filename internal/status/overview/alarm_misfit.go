@@ -16,6 +16,7 @@ type Misfit struct {
 }
 
 func tableMisfit(v *View, raise func(Alarm)) {
+	zeroFields(v, raise)
 	raised := map[string]bool{}
 	for i := range v.Members {
 		s := v.Members[i].sample

@@ -42,6 +42,8 @@ type Sample struct {
 	Scans []Scan `json:"scans,omitempty"`
 	// Misfits has the units that no longer fit their tables.
 	Misfits []Misfit `json:"misfits,omitempty"`
+	// ZeroFields has the spaces of which programs have told this member that they read a field as zero.
+	ZeroFields []ZeroField `json:"zero_fields,omitempty"`
 	// MissingQueues are the spaces that do not exist, although the member or its workers claim jobs from them.
 	MissingQueues []string `json:"missing_queues,omitempty"`
 	// Limited has the memory limits at which writes are refused, because their policy is noeviction.
