@@ -221,7 +221,7 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, cmp.Or(s.Ended(), rpc.Malformed(err))
 	}
 	need := access.Need{Right: operateRights[q.Do], For: q.Do}
-	if need.Right == access.Write {
+	if need.Right == access.Write || need.Right == access.Read {
 		need.Name = q.Space
 	}
 	if err := s.Check(need); err != nil {
@@ -234,7 +234,7 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 			return nil, err
 		}
 		return json.Marshal(a) //nolint:gosec // a new token is what was asked for
-	case "reader-status", "backup-status", "backup-pending", "reader-ids", "reader-watermarks": // too frequent for the audit log
+	case "reader-status", "backup-status", "backup-pending", "reader-ids", "reader-watermarks", "reader-zero-field": // too frequent for the audit log
 		return s.inner.Operate(ctx, request)
 	case "history-changes", "history-table":
 		return s.inner.Operate(access.With(ctx, s.Who), request)

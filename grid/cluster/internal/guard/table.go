@@ -33,6 +33,8 @@ var operateRights = map[string]access.Right{
 
 	"history-changes": access.Operate, "history-table": access.Operate, // they leave out the spaces that the user may not read
 
+	"reader-zero-field": access.Read, // on the whole space that it names
+
 	"reader-ids": access.Write, // on the whole space that it names
 	"durable":    access.LoggedIn,
 	access.Do:    access.LoggedIn, // and what access.VerbRights says
