@@ -71,7 +71,7 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.durable(ctx, r.ID, r.Version)
 	case access.Do: // which the guard of a closed grid answers
 		return nil, access.ErrOpen
-	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, readers.DoDiscardIDs, readers.DoWatermarks,
+	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, readers.DoDiscardIDs, readers.DoWatermarks, readers.DoZeroField,
 		source.DoResume, source.DoReload, source.DoPrune, source.DoTrace:
 		return s.operateReaders(ctx, request)
 	case changescan.Do:

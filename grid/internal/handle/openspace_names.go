@@ -142,6 +142,9 @@ func (h *Handle) checking(ctx context.Context, l *typed.Layout, def *space.Defin
 		from.Warn = func(err error) {
 			h.warn("grid: a field without a column is read as zero, and is not written to the table; a processingunit.Table refuses that", "err", err)
 		}
+		from.Report = func(field, of string) {
+			h.reportZeroField(detached, ZeroFieldReport{Do: DoZeroField, Space: name, Field: field, Of: of})
+		}
 	}
 	return l.Checking(from)
 }

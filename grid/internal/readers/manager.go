@@ -82,6 +82,7 @@ type Manager struct {
 	router  *cluster.Router
 	closing sync.WaitGroup // sources of removed readers
 	ids     idBlocks
+	zeros   zeroFields
 
 	mu      sync.Mutex
 	runs    map[uint64]*run       // by the reader's number
@@ -110,7 +111,7 @@ type database struct {
 func Start(c Config) *Manager {
 	m := &Manager{Config: c, router: c.Node.Router(), runs: map[uint64]*run{}, finders: map[uint64]*rowFinder{}}
 	c.Node.Connectors().Register(m.connectors)
-	c.Node.Monitor().Extend(func(s *overview.Sample) { s.Readers = m.statuses() })
+	c.Node.Monitor().Extend(func(s *overview.Sample) { s.Readers, s.ZeroFields = m.statuses(), m.zeros.current(m.router.State()) })
 	return m
 }
 
@@ -327,6 +328,8 @@ func (m *Manager) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	switch q.Do {
 	case DoIDs:
 		return marshal(m.nextIDs(ctx, request))
+	case DoZeroField:
+		return nil, m.zeros.note(m.router.State(), request)
 	case DoDiscardIDs:
 		if def, ok := m.router.State().Space(q.Table); ok {
 			m.ids.discard(def.ID)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -16,6 +17,9 @@ import (
 // maxStrangeFields limits the undeclared fields for which a columnCheck refreshes the definition.
 const maxStrangeFields = 256
 
+// reportEvery is the least time between two reports of a field without a column.
+const reportEvery = time.Minute
+
 // ColumnSource is how an open space learns what the table of its reader has.
 type ColumnSource struct {
 	// Current returns the definition as this process knows it, or nil. Refresh brings that up to date, or gives up soon.
@@ -23,6 +27,8 @@ type ColumnSource struct {
 	Refresh func()
 	// Warn, if set, is called for the first field without a column. Otherwise reads, filters and writes fail for it.
 	Warn func(error)
+	// Report is set with Warn. It is called for that field every reportEvery while the space is used. of is TYPE.NAME.
+	Report func(field, of string)
 	// Unfit, if set, is called for the first entry with values that the fields beside an Original cannot hold.
 	Unfit func(fields []string)
 }
@@ -33,6 +39,7 @@ type columnCheck struct {
 	ColumnSource
 	last                  atomic.Pointer[columnVerdict]
 	warned, warnedOfUnfit atomic.Bool
+	reported              atomic.Pointer[time.Time]
 
 	refreshMu sync.Mutex // is held during a refresh, so that no read overtakes it
 	strange   []string   // the undeclared fields that have caused one
@@ -66,6 +73,9 @@ func (l *Layout) checkColumns(stored []byte) error {
 		if v.err != nil && !c.warned.Swap(true) {
 			c.Warn(v.err)
 		}
+		if v.err != nil {
+			l.reportMissing(v)
+		}
 		return nil
 	case v.err != nil || v.required == nil || stored == nil:
 		return v.err
@@ -80,6 +90,20 @@ func (l *Layout) checkColumns(stored []byte) error {
 		return nil
 	}
 	return l.checkIncomplete(v, stored)
+}
+
+// reportMissing reports the first field without a column, unless that was done lately.
+func (l *Layout) reportMissing(v *columnVerdict) {
+	c := l.columns
+	if last := c.reported.Load(); last != nil && time.Since(*last) < reportEvery || !c.reported.CompareAndSwap(last, new(time.Now())) {
+		return
+	}
+	for i := range l.Stored {
+		if stored := l.StoredName(l.Stored[i].Name); v.required[stored] && !private.Space.Declares(v.def, stored) {
+			c.Report(stored, l.GoType.String()+"."+l.Stored[i].GoName)
+			return
+		}
+	}
 }
 
 // checkIncomplete is for an entry that lacks a field. Entries may follow a migration before this process has the new
