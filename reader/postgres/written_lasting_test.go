@@ -3,6 +3,8 @@ package postgres_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,35 +53,39 @@ func TestKeptRowReturnsAfterRestart(t *testing.T) {
 func TestReservationReturnsToItsRow(t *testing.T) {
 	t.Parallel()
 	o, restart := restartable(t, "CREATE TABLE t (id int PRIMARY KEY, email text UNIQUE)", "{table: t, owner: grid, follow: true, constraints: true}")
-	awaitHolders := func(want ...string) {
+	awaitHolders := func(query string) {
 		t.Helper()
-		o.eventually("the reservations of "+strings.Join(want, " "), func() bool {
-			page, _, _, err := o.g.Page(o.bounded(), o.definition(private.ReservationSpace).ID, grid.Bookmark{}, 100)
+		want := strings.Fields(o.sql("SELECT string_agg(id::text, ' ') FROM t WHERE " + query))
+		o.eventually("the reservations of the rows with "+query, func() bool {
+			page, _, _, err := o.g.Page(o.bounded(), o.definition(private.ReservationSpace).ID, grid.Bookmark{}, 1000)
 			o.must(err)
-			found := 0
-			for _, e := range page {
-				if strings.Contains(strings.Join(want, " "), string(e.Value)) {
-					found++
-				}
-			}
-			return found == len(want)
+			return !slices.ContainsFunc(want, func(key string) bool {
+				return !slices.ContainsFunc(page, func(e grid.Entry) bool { return string(e.Value) == key })
+			})
 		})
 	}
+	// A new stream cannot tell which entry of a pair was refused, so the order in which it meets them decides.
+	const pairs = 12
 	o.pause(true)
-	o.commit(`t 2 {"email":"a"}`)
-	o.commit(`t 4 {"email":"b"}`)
-	o.sql("INSERT INTO t VALUES (1, 'a'), (3, 'b')")
+	for i := range pairs {
+		o.commit(fmt.Sprintf(`t %d {"email":"a%d"}`, 100+i, i))
+		o.sql(fmt.Sprintf("INSERT INTO t VALUES (%d, 'a%[1]d')", i))
+	}
 	o.pause(false)
 	o.flush()
-	awaitHolders("1", "3")
+	awaitHolders("id < 100")
 	restart()
 	o.wait()
-	awaitHolders("2", "4") // a new stream cannot tell which entries were refused
-	o.commit(`t 2 {"email":"c"}`)
-	o.commit("t 4")
-	awaitHolders("1", "2", "3")
-	o.refusedBy("t_email_key", "t", "5", `{"email":"a"}`)
-	o.refusedBy("t_email_key", "t", "5", `{"email":"b"}`)
+	o.sql("INSERT INTO t SELECT n, n FROM generate_series(200, 220) n") // these follow the first entries of each partition
+	awaitHolders("id >= 200")
+	for i := 0; i < pairs; i += 2 {
+		o.commit(fmt.Sprintf(`t %d {"email":"b%d"}`, 100+i, i))
+		o.commit(fmt.Sprintf("t %d", 101+i))
+	}
+	awaitHolders("id < 100")
+	for i := range pairs {
+		o.refusedBy("t_email_key", "t", "300", fmt.Sprintf(`{"email":"a%d"}`, i))
+	}
 	o.converge()
 	o.remove()
 }
