@@ -59,7 +59,7 @@ type RoutedKey = typed.RoutedKey
 // texts, separated by colons; a backslash escapes a colon or a backslash. A [Space] converts each value to its field's type.
 type Keys = typed.Keys
 
-// Original, as an exported field of a struct, remembers the entry that a [Space] has read the struct from. Any write of the
+// Original is an exported field of a struct that remembers the entry which a [Space] has read it from. Any write of the
 // struct then keeps what the program has not changed: nulls, exact digits, and the fields that the struct lacks. It is not stored.
 //
 // With it, a float field has NaN, and a read does not fail for a special value of a column that the field cannot hold, such as

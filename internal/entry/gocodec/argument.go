@@ -144,7 +144,7 @@ func (p *Plan) free() bool {
 func (a Argument) formFor(p *Plan) []byte {
 	switch {
 	case p.form == Date && !a.at.IsZero():
-		return appendDate(nil, a.at)
+		return encodedDate(a.at)
 	case a.plan == nil, p.admits(msgp.KindOf(a.Value)):
 		return a.Value
 	case a.plan.goType == p.goType, a.text == nil && p.Converts():

@@ -54,15 +54,15 @@ func (p *Plan) readDate(b []byte, v reflect.Value) bool {
 	return ok
 }
 
-// appendDate appends the day on which a time falls in its own zone.
-func appendDate(dst []byte, t time.Time) []byte {
+// encodedDate returns the day on which a time falls in its own zone.
+func encodedDate(t time.Time) []byte {
 	switch {
 	case t.Equal(lastInstant):
-		return msgp.AppendString(dst, lastDate)
+		return msgp.AppendString(nil, lastDate)
 	case t.Equal(firstInstant):
-		return msgp.AppendString(dst, firstDate)
+		return msgp.AppendString(nil, firstDate)
 	}
-	return msgp.AppendString(dst, t.Format(time.DateOnly))
+	return msgp.AppendString(nil, t.Format(time.DateOnly))
 }
 
 // marshaledDate returns the form Date of a time. The zero time is null.
@@ -70,7 +70,7 @@ func marshaledDate(t time.Time) ([]byte, *fieldFailure) {
 	if t.IsZero() {
 		return msgp.AppendNil(nil), nil
 	}
-	b := appendDate(nil, t)
+	b := encodedDate(t)
 	if _, ok := parseDate(b); !ok {
 		return nil, invalid("store a date of the years 0 to 9999", "the year %d is out of range", t.Year()).ofValue()
 	}
@@ -83,7 +83,7 @@ func exactDate(stored []byte) []byte {
 	if err != nil {
 		return stored
 	}
-	date := appendDate(nil, t.UTC())
+	date := encodedDate(t.UTC())
 	if back, ok := parseDate(date); ok && back.Equal(t) {
 		return date
 	}

@@ -198,7 +198,7 @@ func (p *Plan) marshaled(v reflect.Value) ([]byte, *fieldFailure) {
 		return p.marshaledDecimal(v)
 	case Date:
 		if p.ofColumn && timeIn(v).IsZero() {
-			return appendDate(nil, timeIn(v).UTC()), nil
+			return encodedDate(timeIn(v).UTC()), nil
 		}
 		return marshaledDate(timeIn(v))
 	case Text:

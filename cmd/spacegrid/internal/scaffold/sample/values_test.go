@@ -188,7 +188,7 @@ func tryValues[T any](x *valuesUnit, s *grid.Space[T], table string) {
 	}
 	var empty []string
 	for name, literal := range emptyValues {
-		empty = append(empty, fmt.Sprintf(`"%s" = '%s'`, name, literal))
+		empty = append(empty, pgx.Identifier{name}.Sanitize()+" = '"+literal+"'")
 	}
 	documents := map[string]any{"{}": map[string]any{}, "[]": []any{}, "false": false, "0": 0, `""`: ""}
 
