@@ -18,8 +18,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
 
-// maxConfigBytes bounds a file of settings.
-const maxConfigBytes = 64 << 10
+// maxConfigBytes bounds a file of settings with its comments, of which a reader's plan has one for each constraint. The grid has its own limits.
+const maxConfigBytes = 16 << 20
 
 func (a *app) sinkCommand() *cobra.Command {
 	c := &cobra.Command{

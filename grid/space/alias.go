@@ -12,7 +12,7 @@ import (
 // fieldAliases is the numbered field of a definition that has its Aliases.
 const fieldAliases = 56
 
-// maxAliases limits the aliases of a space. They share MaxExtraBytes with its other numbered fields.
+// maxAliases limits the aliases of a space. They share MaxWideBytes with its other numbered fields.
 const maxAliases = 128
 
 // Alias is another name of a top-level field. A rename adds one and rewrites nothing, so entries, indexes, constraints
@@ -66,8 +66,8 @@ func (d *Definition) aliasProblem() string {
 		return ""
 	case d.Shape == ShapeBytes:
 		return "a space of opaque bytes has no fields to rename"
-	case len(d.Aliases) > maxAliases || len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("at most %d aliases, in %d bytes with its constraints, limits, defaults and types", maxAliases, MaxExtraBytes)
+	case len(d.Aliases) > maxAliases:
+		return fmt.Sprintf("at most %d aliases", maxAliases)
 	}
 	for i, a := range d.Aliases {
 		if !namesOK([]string{a.Name, a.Stored}) || slices.ContainsFunc(d.Aliases[:i], a.contradicts) {

@@ -176,7 +176,7 @@ func (d *decoder) definition() (v Definition) {
 	v.ClaimLease = time.Duration(d.varint())
 	v.MaxAttempts = int(d.varint())
 	v.DeadLetter = ID(d.uvarint())
-	for range d.count(MaxFields, 2) {
+	for range d.count(MaxWideFields, 2) {
 		f := Field{Path: d.string(), Type: predicate.Type(d.u8())}
 		if f.isDecimal() { // only the numbered field declares one
 			d.fail()
@@ -188,8 +188,10 @@ func (d *decoder) definition() (v Definition) {
 			d.fail()
 		}
 	}
-	if shape&hasExtra != 0 && !v.readNumberedFields(d.extra()) {
-		d.fail()
+	if shape&hasExtra != 0 {
+		if numbered := d.bytes(); len(numbered) == 0 || len(numbered) > MaxWideBytes || !v.readNumberedFields(numbered) {
+			d.fail()
+		}
 	}
 	return v
 }

@@ -10,6 +10,9 @@ import (
 // A key without an entry may still have a row, as after an expiry, and only the sink can tell. So from LevelSharedTables on,
 // the change that creates an entry names the fields that got their defaults.
 
+// maxDefaultedBytes limits those names, which share MaxExtraBytes with a mark and its note. Beyond it, the change has their positions.
+const maxDefaultedBytes = 512
+
 // noteDefaults records which constant defaults a new entry gets, because neither value nor a mutation sets their fields.
 // It must precede the write.
 func (e *effect) noteDefaults(value []byte, ms []Mutation) {
@@ -45,5 +48,9 @@ func (e *effect) appendDefaulted(extra []byte, level Level) []byte {
 	if len(names) == 0 {
 		return extra
 	}
-	return order.AppendDefaulted(extra, names)
+	named := order.AppendDefaulted(extra, names)
+	if len(named) > maxDefaultedBytes && level >= levelWide {
+		return order.AppendDefaultedPositions(extra, names, e.entry.Value)
+	}
+	return named
 }

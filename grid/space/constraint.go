@@ -15,9 +15,9 @@ const (
 	fieldKeyFields   = 51
 )
 
-// Limits of constraints. They share MaxExtraBytes with the other numbered fields of their space.
+// Limits of constraints. They share MaxWideBytes with the other numbered fields of their space.
 const (
-	MaxConstraints      = 128 // of one space, with the foreign keys that refer to it
+	MaxConstraints      = 128 // of one space below level 25, with the foreign keys that refer to it
 	MaxConstraintFields = 32  // of one constraint, and of one key
 )
 
@@ -137,19 +137,20 @@ func (d *Definition) constraintProblem() string {
 		return "only a space of fields has constraints or key fields"
 	case len(d.KeyFields) > 0 && (d.Key != "" || len(d.KeyFields) < 2 || !namesOK(d.KeyFields)):
 		return fmt.Sprintf("a key of several fields has 2 to %d different ones, and excludes a key field", MaxConstraintFields)
-	case len(d.Constraints) > MaxConstraints:
-		return fmt.Sprintf("at most %d constraints", MaxConstraints)
-	case len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("its constraints, limits, defaults and types take more than %d bytes", MaxExtraBytes)
 	}
+	named := make(map[string]bool, len(d.Constraints))
 	for i := range d.Constraints {
 		c := &d.Constraints[i]
 		if problem := c.problem(); problem != "" {
 			return fmt.Sprintf("constraint %q: %s", c.Name, problem)
 		}
-		if c.Kind != Referenced && slices.ContainsFunc(d.Constraints[:i], func(o Constraint) bool { return o.Name == c.Name && o.Kind != Referenced }) {
+		if c.Kind == Referenced {
+			continue
+		}
+		if named[c.Name] {
 			return fmt.Sprintf("two constraints are named %q", c.Name)
 		}
+		named[c.Name] = true
 	}
 	return ""
 }

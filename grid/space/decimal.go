@@ -134,7 +134,7 @@ func readDecimals(d *Definition, from *decoder) {
 		at := uint64(len(d.Fields))
 		if listed {
 			at = from.uvarint()
-		} else if at < MaxFields {
+		} else if at < MaxWideFields {
 			d.Fields = append(d.Fields, Field{Path: from.string()})
 		}
 		if at >= uint64(len(d.Fields)) || d.Fields[at].Type != predicate.Any {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 )
 
 // Bounds of definitions and entries. They are part of the state machine: a
@@ -18,7 +17,7 @@ const (
 	MaxNameBytes    = 128     // the name of a space, an index, a field or a sink
 	MaxIndexes      = 16      // indexes of one space; each costs a tree insert per write
 	MaxIndexFields  = 8       // fields of one compound index
-	MaxFields       = 256     // declared fields of one space
+	MaxFields       = 256     // declared fields of one space, below level 25
 	MaxSpaces       = 4096    // spaces of a grid
 	MaxSinks        = 16      // sinks of a grid
 	MaxOps          = 4096    // operations of one command
@@ -226,7 +225,7 @@ type SinkID uint16
 // StoreSink is the embedded store that every replica feeds by itself.
 const StoreSink SinkID = 1
 
-// Validate reports what is wrong with d, or nil.
+// Validate reports what is wrong with d, or nil. A grid accepts a valid definition from [Definition.Level] on.
 func (d *Definition) Validate() error {
 	if err := d.validateSettings(); err != nil {
 		return err
@@ -278,24 +277,15 @@ func (d *Definition) settingsProblem() string {
 		return fmt.Sprintf("the key field's name has at most %d bytes", MaxNameBytes)
 	case d.Shape == ShapeBytes && (len(d.Indexes) > 0 || d.Key != "" || d.Group != "" || d.Routing != "" || len(d.Fields) > 0):
 		return "a space of opaque bytes has no fields to declare, index or take keys from"
-	case len(d.Fields) > MaxFields:
-		return fmt.Sprintf("at most %d declared fields", MaxFields)
+	case d.sizeProblem(limitsAt(NewestLevel)) != "":
+		return d.sizeProblem(limitsAt(NewestLevel))
 	case d.aliasProblem() != "":
 		return d.aliasProblem()
 	case d.constraintProblem() != "":
 		return d.constraintProblem()
-	case d.hasSQLTypes() && len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("its SQL types, limits and defaults take more than %d bytes; declare a long enum as unordered(name)", MaxExtraBytes)
-	case d.hasColumns() && len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("its columns, limits and defaults take more than %d bytes", MaxExtraBytes)
-	case d.Source.Limits != Limits{} && len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("its limits and decimal fields take more than %d bytes", MaxExtraBytes)
-	case d.Source.columns != columnrule.Table{} && len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("the defaults of its columns and its decimal fields take more than %d bytes", MaxExtraBytes)
-	case d.HasDecimals() && len(d.numberedFields()) > MaxExtraBytes:
-		return fmt.Sprintf("the paths of its decimal fields take more than %d bytes; declare another field too", MaxExtraBytes)
 	}
-	for i, f := range d.Fields {
+	declared := make(map[string]bool, len(d.Fields))
+	for _, f := range d.Fields {
 		switch {
 		case f.Path == "" || len(f.Path) > MaxNameBytes:
 			return fmt.Sprintf("the path of a declared field has 1 to %d bytes", MaxNameBytes)
@@ -307,9 +297,10 @@ func (d *Definition) settingsProblem() string {
 			return fmt.Sprintf("field %s: %s", f.Path, f.markProblem())
 		case d.decimalProblem(f) != "":
 			return fmt.Sprintf("field %s: %s", f.Path, d.decimalProblem(f))
-		case slices.ContainsFunc(d.Fields[:i], func(g Field) bool { return g.Path == f.Path }):
+		case declared[f.Path]:
 			return fmt.Sprintf("field %s is declared twice", f.Path)
 		}
+		declared[f.Path] = true
 	}
 	for i, x := range d.Indexes {
 		if x.Name == "" || len(x.Name) > MaxNameBytes || !nameOK(x.Name) {

@@ -97,6 +97,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case d.isWide():
+		return levelWide
 	case d.Source.newRows:
 		return levelNewRows
 	case !d.Source.counters.IsZero():

@@ -1,6 +1,6 @@
 package space
 
-// MaxExtraBytes bounds the numbered fields of a definition or a change.
+// MaxExtraBytes bounds the numbered fields of a change, and below level 25 those of a definition.
 const MaxExtraBytes = 4 << 10
 
 // extraOK reports whether b is numbered fields: each a number, a length, and so many bytes.

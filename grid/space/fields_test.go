@@ -87,7 +87,7 @@ func TestDefinitionsThatCannotWorkAreRefused(t *testing.T) {
 		"opaque bytes":           func(d *Definition) { *d = Definition{ID: 1, Name: "s", Shape: ShapeBytes, Fields: d.Fields} },
 		`"y" repeats index "x"`:  func(d *Definition) { d.Indexes[1].Ordered = false },
 		"field names are not em": func(d *Definition) { d.Indexes[1].Fields[1] = "b..c" },
-		"at most 256":            func(d *Definition) { d.Fields = make([]Field, 257) },
+		"at most 1600":           func(d *Definition) { d.Fields = make([]Field, MaxWideFields+1) },
 	} {
 		d := good.Clone()
 		change(&d)

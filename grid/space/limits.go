@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// MaxLimitsBytes bounds the encoded limits of a space. They share MaxExtraBytes with its other numbered fields.
+// MaxLimitsBytes bounds the encoded limits that [NewLimits] makes, and those of a table below level 25.
 const MaxLimitsBytes = 3 << 10
 
 // fieldLimits is the numbered field of a definition that has Source.Limits.
@@ -40,7 +40,17 @@ type Limits struct{ encoded string }
 
 // NewLimits returns the given limits without those that have no rules. It fails with CodeInvalid for an unknown
 // rule, and if they take more than MaxLimitsBytes.
-func NewLimits(list []Limit) (Limits, error) {
+func NewLimits(list []Limit) (Limits, error) { return newLimits(list, MaxLimitsBytes) }
+
+// maxLimitsBytes leaves room for the other numbered fields of a definition at a level.
+func maxLimitsBytes(level Level) int {
+	if level < levelWide {
+		return MaxLimitsBytes
+	}
+	return MaxWideBytes / 2
+}
+
+func newLimits(list []Limit, maxBytes int) (Limits, error) {
 	var b []byte
 	for _, l := range list {
 		if l.Rules > allLimitRules {
@@ -51,8 +61,8 @@ func NewLimits(list []Limit) (Limits, error) {
 			b = binary.AppendVarint(binary.AppendVarint(b, l.Min), l.Max)
 		}
 	}
-	if len(b) > MaxLimitsBytes {
-		return Limits{}, &Error{Code: CodeInvalid, Detail: fmt.Sprintf("the limits of the fields take %d bytes, and a space has room for %d", len(b), MaxLimitsBytes)}
+	if len(b) > maxBytes {
+		return Limits{}, &Error{Code: CodeInvalid, Detail: fmt.Sprintf("the limits of the fields take %d bytes, and a space has room for %d", len(b), maxBytes)}
 	}
 	return Limits{encoded: string(b)}, nil
 }

@@ -24,6 +24,17 @@ var privatePredicate = friend.Of[*predicate.Predicate]()
 func (privateAPI) ValidateSettings(d *Definition) error   { return d.validateSettings() }
 func (privateAPI) ValidateConditions(d *Definition) error { return d.validateConditions() }
 
+// Wide definitions, and the limits of each level.
+
+func (privateAPI) LevelWide() Level                            { return levelWide }
+func (privateAPI) IsWide(d *Definition) bool                   { return d.isWide() }
+func (privateAPI) Narrowed(d *Definition) Definition           { return d.narrowed() }
+func (privateAPI) ValidateAt(d *Definition, level Level) error { return d.validateAt(level) }
+
+func (privateAPI) NewLimitsAt(list []Limit, level Level) (Limits, error) {
+	return newLimits(list, maxLimitsBytes(level))
+}
+
 // Names of fields and keys.
 
 func (privateAPI) StoredName(d *Definition, name string) string  { return d.storedName(name) }

@@ -135,7 +135,7 @@ func (d *Definition) appendSQLTypes(dst []byte) []byte {
 func readSQLTypes(d *Definition, from *decoder) {
 	for listed := from.u8() == 1; len(from.b) > 0; {
 		at, sql := from.uvarint(), from.string()
-		if !listed && at <= uint64(len(d.Fields)) && len(d.Fields) < MaxFields {
+		if !listed && at <= uint64(len(d.Fields)) && len(d.Fields) < MaxWideFields {
 			d.Fields = slices.Insert(d.Fields, int(at), Field{Path: from.string(), Type: predicate.Type(from.u8())})
 		}
 		if at >= uint64(len(d.Fields)) || d.Fields[at].isNumbered() || sqltype.Type(sql).Check() != nil {

@@ -24,7 +24,7 @@ func TestSQLTypesInADefinition(t *testing.T) {
 			t.Errorf("%+v became %+v, %v", c.fields, got.Fields, err)
 		}
 	}
-	for _, sql := range []string{"enum()", "enum(a|a)", `enum(\a)`, "time(7)", "uuid[][]", "number", "enum(" + strings.Repeat("a", MaxExtraBytes-8) + ")"} {
+	for _, sql := range []string{"enum()", "enum(a|a)", `enum(\a)`, "time(7)", "uuid[][]", "number", "enum(" + strings.Repeat("a", MaxWideBytes) + ")"} {
 		if def := (Definition{Name: "s", Fields: []Field{{Path: "f", SQL: sql}}}); def.Validate() == nil {
 			t.Errorf("%.20s is accepted", sql)
 		}

@@ -90,9 +90,6 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		p.add(db.checkCounters(ctx, t))
 		d.Notes, err = surveys[i].notes, surveys[i].notesErr
 		p.add(err)
-		if warning := t.codec.Undeclared(); warning != "" {
-			d.Notes = append(d.Notes, warning)
-		}
 		// checkPrerequisites has reported a missing right, with its GRANT.
 		if d.Rows, d.Bytes, err = surveys[i].rows, surveys[i].bytes, surveys[i].sizeErr; sqlState(err) != insufficientPrivilege || len(p) == 0 {
 			p.add(err)

@@ -60,9 +60,6 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 		}
 		t.labels.Store(&stamp.Labels)
 		layouts[i] = source.Layout{Dropped: t.dropped, Fields: t.codec.Definition(t.Space).Fields, Warnings: t.warnings}
-		if warning := t.codec.TooWide(); warning != "" {
-			layouts[i].Warnings = append(slices.Clip(t.warnings), warning)
-		}
 		if t.followed() {
 			layouts[i].Version = t.stamp + stamp.Labels
 		}

@@ -77,9 +77,9 @@ func (t *tableConfig) limitsOf(described *pgtable.Table) (space.Limits, error) {
 			list = append(list, limit)
 		}
 	}
-	limits, err := space.NewLimits(list)
+	limits, err := private.Space.NewLimitsAt(list, space.NewestLevel)
 	if err != nil {
-		return limits, fmt.Errorf("%s has too many columns for enforce; map fewer, or leave it out: %w", described, err)
+		return limits, fmt.Errorf("%s: %w", described, err)
 	}
 	return limits, nil
 }

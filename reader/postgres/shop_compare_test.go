@@ -443,25 +443,3 @@ func TestNullsAreLastOnEveryRoute(t *testing.T) {
 	s.wantParcels("a transaction", found, err, 4, 2)
 	s.wantInTable("SELECT string_agg(id::text, ' ' ORDER BY weight DESC) FROM parcels", "4 2 1 3")
 }
-
-// A column whose type has no room in the definition is not compared as it is stored, and a table that is too wide to be
-// declared raises a warning.
-func TestTypesBeyondTheLimits(t *testing.T) {
-	t.Parallel()
-	columns := func(n int) (list string) {
-		for i := range n {
-			list += fmt.Sprintf(", c%d interval", i)
-		}
-		return list
-	}
-	s := newShop(t, "CREATE TABLE long (id int PRIMARY KEY"+columns(100)+", token uuid); CREATE TABLE wide (id int PRIMARY KEY"+columns(space.MaxFields)+")")
-	s.read("{table: long}, {table: wide}")
-	_, err := s.g.Count(s.bounded(), "long", grid.Where("token = ?", upperUUID))
-	s.mentions(fmt.Sprint(err), "no room", "space alter --field 'token:TYPE column'")
-	_, err = s.g.QueryPage(s.bounded(), "long", nil, grid.QueryOptions{OrderBy: "c99"})
-	s.mentions(fmt.Sprint(err), "no room")
-	s.eventually("the warning", func() bool {
-		status, _ := s.g.Readers(s.bounded())
-		return strings.Contains(fmt.Sprintf("%+v", status), "table wide has 257 columns")
-	})
-}

@@ -163,7 +163,7 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 		"p_token_key": "the database computes column token", "p_twice_check": "the database computes column twice", "apart": "the grid has no such",
 		"lower_word": "it is on an expression", "even": "its condition cannot be evaluated", "outside": "it belongs to table other",
 		"to_other": "table other is not in this reader", "whole": "it is MATCH FULL", "updated": "it has an action ON UPDATE", "reset": "it is ON DELETE SET DEFAULT",
-		"half": "it sets only some", "later": "it is NOT VALID", "soon": "it is NOT VALID", "long39": "it does not fit",
+		"half": "it sets only some", "later": "it is NOT VALID", "soon": "it is NOT VALID", "long39": "",
 		"fired_a_key": "table fired has the BEFORE trigger first", "fired_a_check": "table fired has the BEFORE trigger first",
 	} {
 		s.mentions(list, fmt.Sprintf("%s %t %s", name, reason == "", reason))

@@ -121,9 +121,8 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// A note that does not fit beside the defaults of a new row loses its request. If that is not enough, the row is written and its
-// jobs wait for an operator.
-func TestJobOfANoteThatDoesNotFit(t *testing.T) {
+// A note fits beside the defaults of a new row, however long their names are.
+func TestNoteBesideManyDefaults(t *testing.T) {
 	t.Parallel()
 	schema := tillSchema
 	for i := range 50 {
@@ -134,7 +133,7 @@ func TestJobOfANoteThatDoesNotFit(t *testing.T) {
 	long := tillRequest{Key: strings.Repeat("k", 850), ID: 1, Amount: 101}
 	_, err := tillOrder.CallOnce(s.bounded(), s.g, "long", long)
 	s.must(err)
-	if r := s.rejection(""); r.Method != "order" || r.Request != nil {
+	if r := s.rejection(""); r.Method != "order" || r.Request == nil {
 		t.Errorf("the rejection is of method %q, with a request of %d bytes", r.Method, len(r.Request))
 	}
 	var ids []string
@@ -148,7 +147,6 @@ func TestJobOfANoteThatDoesNotFit(t *testing.T) {
 	}))
 	s.converge()
 	s.wantRow("SELECT id FROM t", "2")
-	s.want("", strings.Join(ids, " "))
-	s.wantUnstored()
+	s.want(strings.Join(ids, " "), "")
 	s.remove()
 }

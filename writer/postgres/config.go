@@ -27,7 +27,7 @@ const (
 	DefaultConnectTimeout = 5 * time.Second
 	// MaxNameBytes is the longest name PostgreSQL keeps; a longer one would be cut.
 	MaxNameBytes = 63
-	// MaxColumns of one mapping; a table of PostgreSQL has up to 1600.
+	// MaxColumns of one mapping. That of an existing table may have all 1,600 that PostgreSQL allows.
 	MaxColumns = 512
 	// maxDSNBytes bounds a file that should hold a connection string.
 	maxDSNBytes = 64 << 10

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
@@ -206,8 +207,12 @@ func (m *Mapping) layout(sink int16) (*layout, error) {
 			columns = append(columns, c)
 		}
 	}
-	if len(columns) > MaxColumns {
-		bad("it has %d columns, at most %d are possible", len(columns), MaxColumns)
+	most := MaxColumns
+	if m.Existing {
+		most = space.MaxWideFields
+	}
+	if len(columns) > most {
+		bad("it has %d columns, at most %d are possible", len(columns), most)
 		columns = nil
 	}
 	keys := 0

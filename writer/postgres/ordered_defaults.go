@@ -13,7 +13,7 @@ import (
 
 // defaultedBy returns the change if it has created an entry with defaults, and otherwise nil.
 func defaultedBy(c *space.Change) *space.Change {
-	if order.Defaulted(c.Extra) == nil {
+	if order.DefaultedField(c.Extra) == nil {
 		return nil
 	}
 	return c
@@ -24,7 +24,7 @@ func (p *plan) guardDefaults(s *step) {
 	if s.defaulted == nil || s.kind != stepCreate || !s.layout.existing.ofReader {
 		return
 	}
-	names := order.Defaulted(s.defaulted.Extra)
+	names := order.Defaulted(s.defaulted.Extra, s.defaulted.Value)
 	created := &step{item: item{s.partition, s.defaulted}, kind: stepCreate, layout: s.layout}
 	p.barrier(statement{step: s, call: func() error {
 		differs, err := p.o.differs(created, func(c *layoutColumn) bool { return slices.Contains(names, c.field()) })

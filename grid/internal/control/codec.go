@@ -140,7 +140,7 @@ func field(d *codec.Decoder) space.Field {
 	marked := f.Type&markFollows != 0
 	f.Type &^= markFollows
 	if f.Type&sqlTypeFollows != 0 {
-		f.Type, f.SQL = f.Type&^sqlTypeFollows, d.String(space.MaxExtraBytes)
+		f.Type, f.SQL = f.Type&^sqlTypeFollows, d.String(space.MaxWideBytes)
 		if f.SQL == "" {
 			f.Type |= sqlTypeFollows // an unknown type, which the alteration refuses
 		}
@@ -173,7 +173,7 @@ func index(d *codec.Decoder) space.Index {
 
 // maxDefinitionBytes bounds an encoded definition: all indexes with all fields
 // and all declared fields under the longest names, numbered fields, and the rest.
-const maxDefinitionBytes = space.MaxExtraBytes + (space.MaxIndexes*(space.MaxIndexFields+1)+space.MaxFields+8)*(space.MaxNameBytes+16)
+const maxDefinitionBytes = space.MaxWideBytes + (space.MaxIndexes*(space.MaxIndexFields+1)+space.MaxWideFields+8)*(space.MaxNameBytes+16)
 
 // PutDefinition appends the definition of a space.
 func PutDefinition(e *codec.Encoder, def *space.Definition) {

@@ -50,10 +50,10 @@ func (c *VerifyConstraint) apply(d *draft) Reply {
 	}
 	x := &def.Constraints[at]
 	x.Verified, x.Violation = c.Violation == "", c.Violation
-	if def.Validate() != nil {
+	if d.validate(&def) != nil {
 		x.Violation = "?" // there is no room for more
 	}
-	if def.Validate() == nil && (x.Verified || x.Violation != d.Spaces[i].Constraints[at].Violation) {
+	if d.validate(&def) == nil && (x.Verified || x.Violation != d.Spaces[i].Constraints[at].Violation) {
 		d.replaceSpace(i, &def)
 	}
 	return Reply{}
@@ -291,7 +291,11 @@ func holdsAlready(def *space.Definition, c *space.Constraint) bool {
 
 // constraintsProblem says why a space cannot have its constraints, or returns "".
 func (d *draft) constraintsProblem(def *space.Definition) string {
-	if err := def.Validate(); err != nil {
+	level := d.Level
+	if level < space.LevelConstraints { // the grid is being formed from stores or a backup, and gets their level afterwards
+		level = space.NewestLevel
+	}
+	if err := private.Space.ValidateAt(def, level); err != nil {
 		return err.Error()
 	}
 	spans := slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return private.Space.SpansEntries(&c) })

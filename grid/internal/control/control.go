@@ -72,7 +72,7 @@ func (s *State) after(command Command) (*State, Reply) {
 	d := &draft{State: *s}
 	reply := command.apply(d)
 	if reply.Code == OK && d.changed {
-		if refusal := d.linkConstraints(s, command); refusal.Code != OK {
+		if refusal := cmp.Or(d.linkConstraints(s, command), d.checkWideBytes(s, command)); refusal.Code != OK {
 			reply = refusal
 		}
 	}
@@ -128,7 +128,8 @@ func (s *State) allows(command Command) Reply {
 		reply.Version = s.Version
 		return reply
 	}
-	return cmp.Or(s.allowsPolicy(command), s.allowsFewest(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command), s.allowsConstraints(command))
+	return cmp.Or(s.allowsPolicy(command), s.allowsFewest(command), s.allowsTarget(command), s.allowsExclusion(command), s.allowsLimits(command), s.allowsConstraints(command),
+		s.allowsWide(command))
 }
 
 // Proposable refuses an encoded command that a member might not be able to read: nothing of

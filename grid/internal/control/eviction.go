@@ -79,7 +79,7 @@ func (c *SetDatabaseMemory) alter(d *draft, def, shared *space.Definition) Reply
 	default:
 		def.MemoryLimit, def.Evict, def.SharedLimit = shared.MemoryLimit, shared.Evict, true
 	}
-	if err := def.Validate(); err != nil {
+	if err := d.validate(def); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	if !fitsReader(def) {

@@ -13,7 +13,7 @@ import (
 const (
 	// MaxReaders limits the readers of a grid.
 	MaxReaders = 16
-	// MaxReaderConfigBytes limits a reader's settings, which list the columns of its tables.
+	// MaxReaderConfigBytes limits a reader's settings, which list the columns of its tables, below level 25.
 	MaxReaderConfigBytes = 256 << 10
 	// readerSpace holds the positions and dead letters of readers. It is source.StateSpace.
 	readerSpace = "spacegrid.readers"
@@ -147,7 +147,7 @@ func (d *draft) setReaderSink(reader *Reader, sink Sink) Reply {
 		reader.Sink = 0
 		return (&RemoveSink{Name: sink.Name}).apply(d)
 	}
-	if wrong := sink.check(); wrong != "" {
+	if wrong := sink.check(d.Level); wrong != "" {
 		return refuse(CodeInvalid, "%s", wrong)
 	}
 	d.Sinks = slices.Clone(d.Sinks)
@@ -292,8 +292,8 @@ func (c *AddReader) encode(e *codec.Encoder) {
 
 func decodeAddReader(d *codec.Decoder) *AddReader {
 	return &AddReader{
-		Name: d.String(space.MaxNameBytes), Kind: d.String(space.MaxNameBytes), Config: d.String(MaxReaderConfigBytes),
-		Digest: d.String(space.MaxNameBytes), SinkKind: d.String(space.MaxNameBytes), SinkConfig: d.String(MaxSinkConfigBytes),
+		Name: d.String(space.MaxNameBytes), Kind: d.String(space.MaxNameBytes), Config: d.String(MaxWideReaderConfigBytes),
+		Digest: d.String(space.MaxNameBytes), SinkKind: d.String(space.MaxNameBytes), SinkConfig: d.String(maxWideSinkConfigBytes),
 		Spaces: codec.List(d, space.MaxSpaces, ReadDefinition),
 	}
 }
@@ -321,7 +321,7 @@ func ReadReaders(d *codec.Decoder) []Reader {
 	return codec.List(d, MaxReaders, func(d *codec.Decoder) Reader {
 		return Reader{
 			Name: d.String(space.MaxNameBytes), Number: d.Uint(codec.NoLimit), Kind: d.String(space.MaxNameBytes),
-			Config: d.String(MaxReaderConfigBytes), Digest: d.String(space.MaxNameBytes),
+			Config: d.String(MaxWideReaderConfigBytes), Digest: d.String(space.MaxNameBytes),
 			Sink: space.SinkID(d.Uint(uint64(^space.SinkID(0)))), Removing: d.Bool(),
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Adopted returns the definition that an existing, empty space has once a reader fills it. From space.LevelSharedTables on,
@@ -14,7 +15,7 @@ func Adopted(have, want *space.Definition, level space.Level) *space.Definition 
 	}
 	adopt := func(add func(*space.Definition)) {
 		next := cloneDefinition(have)
-		if add(&next); next.Validate() == nil && next.CheckIndexes() == nil {
+		if add(&next); private.Space.ValidateAt(&next, level) == nil && next.CheckIndexes() == nil {
 			have = &next
 		}
 	}

@@ -69,5 +69,5 @@ func (c *AlterReader) encode(e *codec.Encoder) {
 }
 
 func decodeAlterReader(d *codec.Decoder) *AlterReader {
-	return &AlterReader{To: *decodeAddReader(d), Before: d.String(MaxReaderConfigBytes)}
+	return &AlterReader{To: *decodeAddReader(d), Before: d.String(MaxWideReaderConfigBytes)}
 }

@@ -33,7 +33,7 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 		if len(private.Space.KeyNames(&next)) == 0 {
 			next.KeyFields = want.KeyFields
 		}
-		if err := next.Validate(); err != nil {
+		if err := d.validate(&next); err != nil {
 			return Reply{Code: CodeInvalid, Detail: err.Error()}
 		}
 		for j := range next.Constraints {
@@ -63,7 +63,7 @@ func (d *draft) indexForeignKey(def *space.Definition, key *space.Constraint) {
 	for _, name := range []string{strings.Join(key.Fields, "_"), key.Name, fmt.Sprint("foreign_key_", len(def.Indexes))} {
 		next := *def
 		next.Indexes = append(slices.Clip(def.Indexes), space.Index{Name: name, Fields: slices.Clone(key.Fields)})
-		if next.Validate() == nil && next.CheckIndexes() == nil {
+		if d.validate(&next) == nil && next.CheckIndexes() == nil {
 			*def = next
 			return
 		}

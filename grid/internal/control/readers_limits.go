@@ -43,7 +43,7 @@ func (c *SetLimits) apply(d *draft) Reply {
 func (d *draft) setCheckedSource(def *space.Definition, source space.Source) Reply {
 	next := *def
 	next.Source = source
-	if err := next.Validate(); err != nil && (source.Limits != space.Limits{} || private.Space.ColumnRules(&source) != columnrule.Table{}) {
+	if err := d.validate(&next); err != nil && (source.Limits != space.Limits{} || private.Space.ColumnRules(&source) != columnrule.Table{}) {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	d.setSource(def.ID, source)
@@ -71,11 +71,13 @@ func (s *State) allowsLimits(command Command) Reply {
 	return reply
 }
 
-// The command is encoded as a definition that has nothing else.
-func (c *SetLimits) encode(e *codec.Encoder) {
+func (c *SetLimits) encode(e *codec.Encoder) { PutDefinition(e, new(c.definition())) }
+
+// definition returns the encoded form of the command: a definition that has nothing else.
+func (c *SetLimits) definition() space.Definition {
 	def := space.Definition{ID: c.Space, Source: space.Source{Number: c.Reader, Limits: c.Limits}}
 	private.Space.SetColumnRules(&def.Source, c.Columns)
-	PutDefinition(e, &def)
+	return def
 }
 
 func decodeSetLimits(d *codec.Decoder) *SetLimits {

@@ -6,9 +6,10 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/codec"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// MaxSinkConfigBytes bounds the settings of one sink.
+// MaxSinkConfigBytes bounds the settings of one sink below level 25.
 const MaxSinkConfigBytes = 64 << 10
 
 // maxSinkSpaces bounds the names of a sink's spaces, joined.
@@ -82,7 +83,7 @@ func decodeAddSink(d *codec.Decoder) *AddSink {
 func decodeAlterSink(d *codec.Decoder) *AlterSink {
 	return &AlterSink{
 		Name: d.String(space.MaxNameBytes), Required: codec.Optional(d, (*codec.Decoder).Bool), Paused: codec.Optional(d, (*codec.Decoder).Bool),
-		Config: codec.Optional(d, func(d *codec.Decoder) string { return d.String(MaxSinkConfigBytes) }),
+		Config: codec.Optional(d, func(d *codec.Decoder) string { return d.String(maxWideSinkConfigBytes) }),
 	}
 }
 
@@ -109,8 +110,8 @@ func settings(d *codec.Decoder) sinkSettings {
 	return sinkSettings{
 		id:     space.SinkID(d.Uint(uint64(^space.SinkID(0)))),
 		kind:   d.String(space.MaxNameBytes),
-		spaces: d.String(maxSinkSpaces),
-		config: d.String(MaxSinkConfigBytes),
+		spaces: d.String(maxWideSinkSpaces),
+		config: d.String(maxWideSinkConfigBytes),
 		paused: d.Bool(),
 	}
 }
@@ -131,15 +132,19 @@ func ReadSinkSettings(d *codec.Decoder, sinks []Sink) {
 	}
 }
 
-func (s *Sink) check() string {
+func (s *Sink) check(level space.Level) string {
+	maxSpaces, maxConfig := maxWideSinkSpaces, maxWideSinkConfigBytes
+	if level < private.Space.LevelWide() {
+		maxSpaces, maxConfig = maxSinkSpaces, MaxSinkConfigBytes
+	}
 	switch {
 	case s.Name == "" || len(s.Name) > space.MaxNameBytes || strings.ContainsAny(s.Name, " ,\t\n"):
 		return "the name of a sink has 1 to 255 bytes without blanks and commas"
 	case s.Kind == "" || len(s.Kind) > space.MaxNameBytes:
 		return "a sink has a kind"
-	case len(s.Spaces) > maxSinkSpaces:
+	case len(s.Spaces) > maxSpaces:
 		return "too many spaces are named"
-	case len(s.Config) > MaxSinkConfigBytes:
+	case len(s.Config) > maxConfig:
 		return "the settings are too long"
 	}
 	return ""
@@ -151,7 +156,7 @@ func (d *draft) sinkAt(name string) int {
 
 func (c *AddSink) apply(d *draft) Reply {
 	s := c.Sink
-	if wrong := s.check(); wrong != "" {
+	if wrong := s.check(d.Level); wrong != "" {
 		return refuse(CodeInvalid, "%s", wrong)
 	}
 	if i := d.sinkAt(s.Name); i >= 0 {
@@ -188,7 +193,7 @@ func (c *AlterSink) apply(d *draft) Reply {
 	if c.Config != nil {
 		s.Config = *c.Config
 	}
-	if wrong := s.check(); wrong != "" {
+	if wrong := s.check(d.Level); wrong != "" {
 		return refuse(CodeInvalid, "%s", wrong)
 	}
 	if s != d.Sinks[i] {

@@ -30,7 +30,7 @@ const (
 )
 
 // MaxSnapshotBytes bounds the body of a snapshot. The largest state, with every
-// space and every index at its bound, has 80 MiB.
+// space and every index at its bound, has 80 MiB, and maxWideStateBytes more.
 const MaxSnapshotBytes = 128 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -130,6 +130,9 @@ func AtLevel(s *State, level space.Level) *State {
 	}
 	seen := *s
 	seen.Level = level
+	if level < private.Space.LevelWide() {
+		seen.narrow()
+	}
 	if level < space.LevelGroups {
 		seen.scale.fewest, seen.scale.planned = false, 0
 	}

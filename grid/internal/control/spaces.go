@@ -13,7 +13,7 @@ func (c *CreateSpace) apply(d *draft) Reply {
 	def.ID, def.Collisions, def.Origins, def.Source = 0, 0, 0, space.Source{}
 	def.Constraints = declaredConstraints(def.Constraints)
 	d.inheritMemory(&def)
-	if err := def.Validate(); err != nil {
+	if err := d.validate(&def); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	if old, ok := d.Space(def.Name); ok {
@@ -149,7 +149,7 @@ func (c *AlterSpace) apply(d *draft) Reply {
 	if c.OfflineFor != nil {
 		def.OfflineFor = *c.OfflineFor
 	}
-	if err := def.Validate(); err != nil {
+	if err := d.validate(&def); err != nil {
 		return Reply{Code: CodeInvalid, Detail: err.Error()}
 	}
 	if r := d.checkDeadLetter(&def); r.Code != OK {

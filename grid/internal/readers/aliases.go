@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A column whose name is an alias in its space fills the field of the stored name. This file translates all that a source
@@ -37,7 +38,7 @@ func (n fieldNames) ofLimits(limits space.Limits) (space.Limits, error) {
 	for i := range list {
 		list[i].Field = n.of(list[i].Field)
 	}
-	return space.NewLimits(list)
+	return private.Space.NewLimitsAt(list, space.NewestLevel)
 }
 
 // aliased returns the definition of a table's space, or nil if that has no aliases.
@@ -127,10 +128,13 @@ func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 // limits returns the limits of a table, with stored names.
 func (db *database) limits(ctx context.Context, from source.Limiter, table int) (space.Limits, error) {
 	limits, err := from.Limits(ctx, table)
-	if err != nil || db.aliased(table) == nil {
+	if err == nil && db.aliased(table) != nil {
+		limits, err = namesOf(db, table, limits.List(), func(l *space.Limit) string { return l.Field }).ofLimits(limits)
+	}
+	if err != nil {
 		return limits, err
 	}
-	return namesOf(db, table, limits.List(), func(l *space.Limit) string { return l.Field }).ofLimits(limits)
+	return limits, checkLimits(db.tables[table].Name, limits, db.state().Level)
 }
 
 // Page is that of the source, with stored names.

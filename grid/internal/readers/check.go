@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -80,19 +81,23 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		return nil, invalid(errors.New(err.Error())) // all problems, not only the first that has a code
 	}
 	c := &Checked{Config: config, Before: old.Config}
+	level := m.router.State().Level
 	var defs []space.Definition
 	for i, t := range db.tables {
 		d := &described[i]
 		def := space.Definition{
 			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Indexes: d.Indexes, Lease: t.Lease,
-			Fields: declared.AtLevel(d.Fields, m.router.State().Level),
+			Fields: declared.AtLevel(declared.FitDerived(d.Fields, level), level),
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
 		private.Space.SetCounters(&def.Source, t.Counters)
-		declared.FitDefinition(&def)
+		declared.FitDefinition(&def, level)
 		markNewRows(&def, &t)
-		if err := def.Validate(); err != nil {
+		if err := cmp.Or(checkLimits(t.Name, d.Limits, level), private.Space.ValidateAt(&def, level)); err != nil {
 			return nil, err
+		}
+		if warning := declared.Undeclared(t.Name, d.Fields, level); warning != "" {
+			c.Notes = append(c.Notes, warning)
 		}
 		defs, c.Notes = append(defs, def), append(c.Notes, d.Notes...)
 		if have, exists := m.router.State().Space(t.Space); exists && !filled(m.router.State(), have) {
@@ -114,6 +119,15 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		m.keepSinkSettings(c, &old)
 	}
 	return c, nil
+}
+
+// checkLimits refuses the limits of a table's columns if they take more room than a definition has for them at a level.
+func checkLimits(table string, limits space.Limits, level space.Level) error {
+	if _, err := private.Space.NewLimitsAt(limits.List(), level); err != nil {
+		return fmt.Errorf("table %s has too many columns for enforce below level %d; map fewer, or leave it out (spacegrid upgrade finish raises the limit): %w",
+			table, private.Space.LevelWide(), err)
+	}
+	return nil
 }
 
 // keepSinkSettings keeps what an operator has set on a reader's sink, if an alteration does not concern the sink.

@@ -63,7 +63,7 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 		}
 		have[i] = *def
 	}
-	want, lists := source.Constrain(have, f.tables)
+	want, lists := source.ConstrainAt(state.Level, have, f.tables)
 	for i := range want {
 		if !decides(db.tables, i) {
 			want[i].Constraints = ownConstraints(&have[i])
@@ -170,7 +170,7 @@ func (m *Manager) checkConstraints(tables []source.Table, described []source.Des
 				have[i].Name, have[i].KeyFields, tables[i].Name, described[i].KeyColumns))
 		}
 	}
-	want, _ := source.Constrain(have, wanted)
+	want, _ := source.ConstrainAt(state.Level, have, wanted)
 	for i := range defs {
 		defs[i].Constraints, defs[i].KeyFields = want[i].Constraints, want[i].KeyFields
 		switch own := ownConstraints(&have[i]); {

@@ -71,7 +71,11 @@ func (r *run) adoptLayouts(ctx context.Context, db *database, w *writer) error {
 		}
 		old := w.records[id]
 		next := old.next(l, db.tables[i].Owner)
-		next.fields = declared.SQLAtLevel(next.fields, r.router.State().Level)
+		level := r.router.State().Level
+		if warning := declared.TooWide(db.tables[i].Name, next.fields, level); warning != "" {
+			r.log.Warn("a space lacks the fields of its table", "hint", warning)
+		}
+		next.fields = declared.SQLAtLevel(declared.FitDerived(next.fields, level), level)
 		r.warnOfSQLTypes(id, next.fields)
 		if w.records[id] = next; old != nil {
 			if slices.Equal(old.fields, next.fields) && maps.Equal(old.columns, next.columns) {
@@ -138,6 +142,9 @@ func alteration(def *space.Definition, before, after []space.Field) *cluster.Alt
 			return &fields[i]
 		}
 		return nil
+	}
+	if len(before)+len(def.Fields) == 0 && len(after) > space.MaxFields { // the table had too many columns for an earlier level
+		return &cluster.AlterSpace{Space: def.ID, AddFields: after}
 	}
 	c, complete := &cluster.AlterSpace{Space: def.ID}, len(before) > 0
 	for _, old := range before {

@@ -220,10 +220,10 @@ func (t *ownedTable) enforce(ctx context.Context) error {
 	}
 	want := *def
 	private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(true)))
-	if t.tooLarge = want.Validate() != nil; t.tooLarge {
+	if t.tooLarge = private.Space.ValidateAt(&want, t.router.State().Level) != nil; t.tooLarge {
 		private.Space.SetColumnRules(&want.Source, columnrule.NewTable(t.record.Table.Version, t.record.columns(false)))
 	}
-	if err := want.Validate(); err != nil {
+	if err := private.Space.ValidateAt(&want, t.router.State().Level); err != nil {
 		return databaseError{fmt.Errorf("the sink waits, because the space has no room for the state of the columns (map fewer, or turn enforce off): %w", err)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)

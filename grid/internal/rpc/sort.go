@@ -46,7 +46,7 @@ func parseSort(p *wire.Parser) *space.Sort {
 	s.Limit, s.Decimal = int(limit), p.Len() > 0 && p.Bool()
 	sql := private.Space.SQLOrder(s)
 	if p.Len() > 0 {
-		sql.Enum = p.String(space.MaxExtraBytes)
+		sql.Enum = p.String(space.MaxWideBytes)
 	}
 	if p.Len() > 0 {
 		sql.NullsLast, sql.Cast = true, uint8(min(p.Uvarint(), math.MaxUint8)) // a ranking refuses an unknown one

@@ -130,16 +130,14 @@ func (c *Codec) Definition(name string) space.Definition {
 	if c.routing >= 0 && c.Columns[c.routing].Type.valueIsKey() {
 		def.Routing = c.Columns[c.routing].Name
 	}
-	if len(c.Columns) <= space.MaxFields {
-		for _, column := range c.Columns {
-			path := column.Name
-			if strings.ContainsAny(path, `."`) {
-				path = column.SQL()
-			}
-			def.Fields = append(def.Fields, column.field(path))
+	for _, column := range c.Columns {
+		path := column.Name
+		if strings.ContainsAny(path, `."`) {
+			path = column.SQL()
 		}
-		declared.FitDerived(def.Fields)
+		def.Fields = append(def.Fields, column.field(path))
 	}
+	def.Fields = declared.FitDerived(def.Fields, space.NewestLevel)
 	for _, x := range c.Table.Indexes {
 		unusable := slices.ContainsFunc(x.Columns, func(name string) bool { return c.Position(name) < 0 || strings.Contains(name, ".") })
 		if unusable || slices.Equal(x.Columns, []string{def.Key}) {

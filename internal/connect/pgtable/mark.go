@@ -2,12 +2,9 @@ package pgtable
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
-	"github.com/spacegrid/spacegrid/internal/entry/declared"
 )
 
 const (
@@ -51,28 +48,4 @@ func (c *Column) field(path string) space.Field {
 	f := c.Type.Field(path)
 	f.Column = string(cmp.Or(c.Type.mark, c.collation, sqltype.MarkPlain))
 	return f
-}
-
-// TooWide returns a warning if the codec has more columns than a space can declare, or "".
-func (c *Codec) TooWide() string {
-	if len(c.Columns) <= space.MaxFields {
-		return ""
-	}
-	return fmt.Sprintf("%s has %d columns, and a space declares at most %d: filters, orders and extremes compare the stored values, "+
-		"and can differ from SQL; select fewer columns", c.Table, len(c.Columns), space.MaxFields)
-}
-
-// Undeclared returns a warning if Definition leaves out the types of columns, or "".
-func (c *Codec) Undeclared() string {
-	var flags []string
-	for i, f := range c.Definition("").Fields {
-		if sqltype.Mark(f.Column) == sqltype.MarkOmitted {
-			flags = append(flags, declared.FieldFlag(c.Columns[i].field(f.Path)))
-		}
-	}
-	if flags == nil {
-		return c.TooWide()
-	}
-	return fmt.Sprintf("the types of %s take more than %d bytes, so a new space lacks the last %d, and from level %d on refuses to compare those columns; "+
-		"declare the ones that you need with spacegrid space alter: %s", c.Table, declared.MaxDerivedSQLBytes, len(flags), space.LevelColumns, strings.Join(flags, " "))
 }

@@ -68,10 +68,37 @@ const (
 	Deletes
 )
 
-// Constrain returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which
-// those are Unchecked that a space cannot take. Unique constraints get room first, then foreign keys, then checks. It is pure.
+// Constrain is ConstrainAt for the newest level.
 func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
-	tables = withStoredNames(spaces, tables)
+	return ConstrainAt(space.NewestLevel, spaces, tables)
+}
+
+// ConstrainAt returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which those are
+// Unchecked that a space cannot take at a level. Unique constraints get room first, then foreign keys, then checks. It is pure.
+//
+// Validating a definition after each constraint takes quadratic time. So it is done only for those that turn out to be invalid with all.
+func ConstrainAt(level space.Level, spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
+	f := fitting{level: level, tables: withStoredNames(level, spaces, tables), stepwise: make([]bool, len(spaces))}
+	for {
+		lists, valid := f.addAll(spaces), true
+		for i := range f.defs {
+			if !f.stepwise[i] && f.validate(i, &f.defs[i]) != nil {
+				f.stepwise[i], valid = true, false
+			}
+		}
+		if !valid {
+			continue
+		}
+		for i := range f.defs { // the control state keeps those
+			f.defs[i].Constraints = slices.DeleteFunc(f.defs[i].Constraints, func(c space.Constraint) bool { return c.Kind == space.Referenced })
+		}
+		return f.defs, lists
+	}
+}
+
+// addAll begins with the given definitions, and adds every constraint that they can take.
+func (f *fitting) addAll(spaces []space.Definition) [][]Constraint {
+	tables := f.tables
 	defs, lists := make([]space.Definition, len(spaces)), make([][]Constraint, len(spaces))
 	for i := range spaces {
 		def := &defs[i]
@@ -84,7 +111,7 @@ func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.De
 			def.KeyFields = tables[i].KeyFields
 		}
 	}
-	f := fitting{defs, tables}
+	f.defs = defs
 	for _, kind := range []space.ConstraintKind{space.Unique, space.ForeignKey, space.Check, space.NotNull, space.MaxLength} {
 		for i := range lists {
 			for j := range lists[i] {
@@ -96,14 +123,11 @@ func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.De
 			}
 		}
 	}
-	for i := range defs { // the control state keeps those
-		defs[i].Constraints = slices.DeleteFunc(defs[i].Constraints, func(c space.Constraint) bool { return c.Kind == space.Referenced })
-	}
-	return defs, lists
+	return lists
 }
 
 // withStoredNames returns the constraints with the names that entries have for the columns. They differ after a declared rename.
-func withStoredNames(spaces []space.Definition, tables []TableConstraints) []TableConstraints {
+func withStoredNames(level space.Level, spaces []space.Definition, tables []TableConstraints) []TableConstraints {
 	stored := func(at int) func(string) string {
 		var fields map[string]string
 		if at >= 0 {
@@ -122,16 +146,13 @@ func withStoredNames(spaces []space.Definition, tables []TableConstraints) []Tab
 				c.Rule = new(declared.RenamedConstraint(c.Rule, own, stored(spaceNamed(spaces, c.Rule.Parent))))
 			}
 		}
-		if len(spaces[i].Aliases) == 0 {
-			continue
-		}
 		list := t.Limits.List()
 		for j := range list {
 			list[j].Field = own(list[j].Field)
 		}
 		var err error
-		t.Limits, err = space.NewLimits(list)
-		if err != nil { // the longer names do not fit, which the follower of the limits reports
+		t.Limits, err = private.Space.NewLimitsAt(list, level)
+		if err != nil { // they do not fit, which the follower of the limits reports
 			t.Limits = spaces[i].Source.Limits
 		}
 	}
@@ -140,8 +161,11 @@ func withStoredNames(spaces []space.Definition, tables []TableConstraints) []Tab
 
 // fitting is the definitions with the constraints that they have taken so far.
 type fitting struct {
+	level  space.Level
 	defs   []space.Definition
 	tables []TableConstraints
+	// stepwise marks the definitions that are validated after each constraint.
+	stepwise []bool
 }
 
 // add gives a space a constraint, or says why it cannot take it.
@@ -186,11 +210,22 @@ func (f *fitting) refer(child string, key *space.Constraint) string {
 	})
 }
 
-// append adds a constraint if the definition is then valid, and has room left for its defaults and for what the grid sets.
+// append adds a constraint, unless a definition that is validated stepwise would then be invalid.
 func (f *fitting) append(i int, c *space.Constraint) string {
-	def := &f.defs[i]
-	next := def.Clone()
+	next := f.defs[i]
 	next.Constraints = append(next.Constraints, *c)
+	if f.stepwise[i] {
+		if err := f.validate(i, &next); err != nil {
+			return fmt.Sprintf("it does not fit into the definition (%v)", err)
+		}
+	}
+	f.defs[i] = next
+	return ""
+}
+
+// validate checks that the definition of a table is valid, and has room left for its defaults and for what the grid sets.
+func (f *fitting) validate(i int, def *space.Definition) error {
+	next := def.Clone()
 	for j := range next.Constraints {
 		private.Space.SetNumber(&next.Constraints[j], math.MaxUint32)
 	}
@@ -198,11 +233,7 @@ func (f *fitting) append(i int, c *space.Constraint) string {
 	filler := columnrule.Column{Field: strings.Repeat("_", max(len(columns), f.tables[i].DefaultsBytes)+migrationBytes), Rules: columnrule.Computed}
 	next.Source = space.Source{Limits: def.Source.Limits}
 	private.Space.SetColumnRules(&next.Source, columnrule.NewTable(0, []columnrule.Column{filler}))
-	if err := next.Validate(); err != nil {
-		return fmt.Sprintf("it does not fit into the definition (%v)", err)
-	}
-	def.Constraints = append(def.Constraints, *c)
-	return ""
+	return private.Space.ValidateAt(&next, f.level)
 }
 
 func spaceNamed(defs []space.Definition, name string) int {

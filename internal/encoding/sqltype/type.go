@@ -10,8 +10,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
 
-// MaxBytes limits a declaration. It is all the room that the numbered fields of a definition have.
-const MaxBytes = 4 << 10
+// MaxBytes limits a declaration. It holds an enum of 4,000 labels of the greatest length.
+const MaxBytes = 256 << 10
 
 // microDigits is the length of the fraction of a second that PostgreSQL keeps.
 const microDigits = 6

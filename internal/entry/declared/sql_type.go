@@ -11,9 +11,12 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// MaxDerivedSQLBytes is the room for the SQL types that are derived from a table. The rest of space.MaxExtraBytes
+// The room for the SQL types that are derived from a table, below level 25 and from it on. The rest of a definition
 // is left to limits, defaults and constraints.
-const MaxDerivedSQLBytes = 1536
+const (
+	maxNarrowSQLBytes = 1536
+	maxWideSQLBytes   = space.MaxWideBytes / 2
+)
 
 // longEnum replaces an enum whose labels do not fit. Its values can still be tested for equality.
 const longEnum = "unordered(enum)"
@@ -56,25 +59,65 @@ func SQLAtLevel(fields []space.Field, level space.Level) []space.Field {
 	return fields
 }
 
-// FitDerived shortens derived SQL types in place until they fit MaxDerivedSQLBytes.
-func FitDerived(fields []space.Field) {
-	const overhead = 3 // of a position and a length
-	for {
-		size := 0
-		for _, f := range fields {
-			if f.SQL != "" {
-				size += len(f.SQL) + overhead
-			}
-		}
-		if size <= MaxDerivedSQLBytes || !shorten(fields) {
-			return
-		}
+// FitDerived returns the declarations that are derived from a table as a new space can have them at a level: with shorter SQL
+// types if they take too much room, and none at all if there are too many.
+func FitDerived(fields []space.Field, level space.Level) []space.Field {
+	maxFields, maxBytes := derivedLimits(level)
+	if len(fields) > maxFields {
+		return nil
 	}
+	fields = slices.Clone(fields)
+	for sqlBytes(fields) > maxBytes && shorten(fields) {
+	}
+	return fields
 }
 
-// FitDefinition shortens the derived SQL types of a definition in place while they keep it from being valid.
-func FitDefinition(def *space.Definition) {
-	for def.Validate() != nil && shorten(def.Fields) {
+func derivedLimits(level space.Level) (fields, sqlBytes int) {
+	if level < private.Space.LevelWide() {
+		return space.MaxFields, maxNarrowSQLBytes
+	}
+	return space.MaxWideFields, maxWideSQLBytes
+}
+
+func sqlBytes(fields []space.Field) (size int) {
+	const overhead = 3 // of a position and a length
+	for _, f := range fields {
+		if f.SQL != "" {
+			size += len(f.SQL) + overhead
+		}
+	}
+	return size
+}
+
+// TooWide returns a warning if a table has more columns than a space can declare at a level, or "".
+func TooWide(table string, fields []space.Field, level space.Level) string {
+	maxFields, _ := derivedLimits(level)
+	if len(fields) <= maxFields {
+		return ""
+	}
+	return fmt.Sprintf("table %s has %d columns, and a space declares at most %d below level %d: filters, orders and extremes compare the stored values, "+
+		"and can differ from SQL; select fewer columns", table, len(fields), maxFields, private.Space.LevelWide())
+}
+
+// Undeclared returns a warning if FitDerived leaves out the types of columns, or "".
+func Undeclared(table string, fields []space.Field, level space.Level) string {
+	var flags []string
+	for i, f := range FitDerived(fields, level) {
+		if sqltype.Mark(f.Column) == sqltype.MarkOmitted {
+			flags = append(flags, FieldFlag(fields[i]))
+		}
+	}
+	if flags == nil {
+		return TooWide(table, fields, level)
+	}
+	_, maxBytes := derivedLimits(level)
+	return fmt.Sprintf("the types of table %s take more than %d bytes, so a new space lacks the last %d, and from level %d on refuses to compare those columns; "+
+		"declare the ones that you need with spacegrid space alter: %s", table, maxBytes, len(flags), space.LevelColumns, strings.Join(flags, " "))
+}
+
+// FitDefinition shortens the derived SQL types of a definition in place while they keep it from being valid at a level.
+func FitDefinition(def *space.Definition, level space.Level) {
+	for private.Space.ValidateAt(def, level) != nil && shorten(def.Fields) {
 	}
 }
 

@@ -257,9 +257,7 @@ func (m *Merger) release(c *commit, b *batch) {
 		if order.IsInsert(x.change.Extra) {
 			b.marks = order.AppendInsert(b.marks)
 		}
-		if names := order.Defaulted(x.change.Extra); names != nil {
-			b.marks = order.AppendDefaulted(b.marks, names)
-		}
+		b.marks = append(b.marks, order.DefaultedField(x.change.Extra)...)
 		change := x.change
 		change.More, change.Extra = 0, slices.Clip(b.marks[start:])
 		b.changes[x.partition] = append(b.changes[x.partition], change)

@@ -75,10 +75,11 @@ func (a *app) importDatabase(c *cobra.Command, name string, f *importFlags) erro
 		if def, err = defineFromTable(name, codec, f.indexes); err != nil {
 			return err
 		}
-		def.Fields = declared.AtLevel(def.Fields, engine.Router(g).State().Level)
-		if warning := codec.Undeclared(); warning != "" {
+		level := engine.Router(g).State().Level
+		if warning := declared.Undeclared(codec.Table.SQL(), def.Fields, level); warning != "" {
 			a.Notef("%s", cli.Printable(warning))
 		}
+		def.Fields = declared.AtLevel(declared.FitDerived(def.Fields, level), level)
 	}
 	rows := &rowReader{database: &databaseRows{scanner, codec}}
 	im := importer{
