@@ -19,7 +19,8 @@ const (
 	maxReplyBytes = 4 << 20
 	// MaxSearches bounds the operations of one command that search by template and
 	// predicate, all of them inside Apply: each passes what those before it have
-	// taken. Who wants many entries asks one search for them.
+	// taken. Who wants many entries asks one search for them. From level 25 on, the checks
+	// of a transaction's searches do not count: deleting a parent has one for each foreign key.
 	MaxSearches = 256
 	// maxTouched bounds the entries that the searches of one command take, claim,
 	// change or clear: some tens of milliseconds. A search finds fewer rather than
@@ -242,7 +243,7 @@ func (p *Partition) prepareOp(o *Op, i int) Code {
 	if p.prep.returned >= maxReplyBytes && o.returns() {
 		return CodeTooLarge
 	}
-	if o.searches() {
+	if o.searches() && (o.Code != OpCheckMatch || p.Level() < levelWide) {
 		if p.prep.searches++; p.prep.searches > MaxSearches || o.Code != OpReadMatch && o.Code != OpCheckMatch && p.prep.room(o) == 0 {
 			return CodeTooLarge
 		}

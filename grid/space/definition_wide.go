@@ -16,14 +16,14 @@ const (
 // levelWide lets a definition be wide: beyond MaxFields, MaxConstraints or MaxExtraBytes. Earlier releases cannot decode one.
 const levelWide = LevelIndexChecks
 
-// definitionLimits are the limits of a definition that depend on the level.
-type definitionLimits struct{ fields, constraints, bytes int }
+// levelLimits are the limits that levelWide raises.
+type levelLimits struct{ fields, constraints, bytes, guards int }
 
-func limitsAt(level Level) definitionLimits {
+func limitsAt(level Level) levelLimits {
 	if level < levelWide {
-		return definitionLimits{MaxFields, MaxConstraints, MaxExtraBytes}
+		return levelLimits{MaxFields, MaxConstraints, MaxExtraBytes, maxGuards}
 	}
-	return definitionLimits{MaxWideFields, MaxWideConstraints, MaxWideBytes}
+	return levelLimits{MaxWideFields, MaxWideConstraints, MaxWideBytes, maxWideGuards}
 }
 
 // isWide reports whether the definition needs levelWide for its size.
@@ -32,7 +32,7 @@ func (d *Definition) isWide() bool {
 }
 
 // sizeProblem says which limit the definition exceeds, or returns "".
-func (d *Definition) sizeProblem(limits definitionLimits) string {
+func (d *Definition) sizeProblem(limits levelLimits) string {
 	switch {
 	case len(d.Fields) > limits.fields:
 		return fmt.Sprintf("at most %d declared fields", limits.fields)

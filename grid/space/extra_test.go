@@ -35,7 +35,7 @@ func TestNumberedFieldsAreKept(t *testing.T) {
 		t.Errorf("the definition without them: %x, want %x", bare.Value, plainDef)
 	}
 	for name, bad := range map[string][]byte{
-		"cut short": extra[:3], "too many": append([]byte{1, 0x81, 0x20}, make([]byte, space.MaxExtraBytes+1)...),
+		"cut short": extra[:3], "too many": append([]byte{1, 0x81, 0x80, 0x20}, make([]byte, space.MaxWideBytes+1)...),
 	} {
 		def.Extra, c.Extra = bad, bad
 		if _, err := space.DecodeDefinition(space.AppendDefinition(nil, &def)); err == nil || def.Validate() == nil {

@@ -81,6 +81,8 @@ const (
 	// maxGuards bounds what all prepared transactions rely on not to match: every
 	// write to their spaces is compared with it.
 	maxGuards = 512
+	// maxWideGuards replaces it from levelWide on. Deleting a parent takes up to two for each foreign key.
+	maxWideGuards = 2 * MaxWideConstraints
 )
 
 // DefaultTxnLease is how long a participant waits for the outcome before it asks
@@ -262,7 +264,7 @@ func (p *Partition) prepareTxn(c *Command) (Code, int) {
 	if len(t.keys)+len(t.steps) > MaxLockedKeys { // no retry would fit, and a snapshot could not hold it
 		return CodeTooLarge, 0
 	}
-	if len(p.txns.locks)+len(t.keys) > MaxLockedKeys || p.txns.bytes+t.bytes > maxPreparedBytes || p.txns.guards+len(t.guards) > maxGuards {
+	if len(p.txns.locks)+len(t.keys) > MaxLockedKeys || p.txns.bytes+t.bytes > maxPreparedBytes || p.txns.guards+len(t.guards) > limitsAt(p.Level()).guards {
 		return CodeFull, 0
 	}
 	if !p.free(t) {

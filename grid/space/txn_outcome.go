@@ -314,7 +314,7 @@ func (d *decoder) preparedTxn() *preparedTxn {
 		}
 		t.bytes += len(k.key) + len(k.value)
 	}
-	for range d.count(MaxOps, guardMin) {
+	for range d.count(maxWideGuards, guardMin) {
 		g := guard{space: ID(d.uvarint()), tmpl: d.bytes(), pred: d.bytes()}
 		if !g.parse() {
 			d.fail()

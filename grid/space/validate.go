@@ -36,7 +36,7 @@ func (c *Command) validateOps() error {
 	}
 	searches, requests := 0, c.requestDecoder()
 	for i := range c.Ops {
-		if c.Ops[i].searches() {
+		if c.Ops[i].searches() && c.Ops[i].Code != OpCheckMatch {
 			if searches++; searches > MaxSearches {
 				return &Error{Code: CodeTooLarge, Detail: fmt.Sprintf("more than %d searches", MaxSearches), Hint: "ask one search for several entries, or send several commands"}
 			}

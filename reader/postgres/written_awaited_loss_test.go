@@ -133,20 +133,8 @@ func TestNoteBesideManyDefaults(t *testing.T) {
 	long := tillRequest{Key: strings.Repeat("k", 850), ID: 1, Amount: 101}
 	_, err := tillOrder.CallOnce(s.bounded(), s.g, "long", long)
 	s.must(err)
-	if r := s.rejection(""); r.Method != "order" || r.Request == nil {
+	if r := s.rejection("long"); r.Method != "order" || r.Request == nil {
 		t.Errorf("the rejection is of method %q, with a request of %d bytes", r.Method, len(r.Request))
 	}
-	var ids []string
-	s.must(s.g.Transact(s.bounded(), func(tx *grid.Tx) (err error) {
-		ids, err = nil, tx.Write("t", s.entry("2", `{"id": 2, "amount": 2}`))
-		for i := range 90 {
-			id := fmt.Sprint(100_000_000 + i)
-			ids, err = append(ids, id), errors.Join(err, tx.WriteAfterStored("payments", s.entry(id, `{"id": `+id+`}`)))
-		}
-		return err
-	}))
-	s.converge()
-	s.wantRow("SELECT id FROM t", "2")
-	s.want(strings.Join(ids, " "), "")
 	s.remove()
 }

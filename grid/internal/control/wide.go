@@ -14,8 +14,8 @@ const (
 	// maxWideSinkConfigBytes replaces MaxSinkConfigBytes, and maxWideSinkSpaces replaces maxSinkSpaces. A reader's sink names all its tables.
 	maxWideSinkConfigBytes = 1 << 20
 	maxWideSinkSpaces      = 64 << 10
-	// maxWideStateBytes limits all wide definitions and settings together, because a client gets the state in one frame.
-	maxWideStateBytes = 16 << 20
+	// maxWideStateBytes limits all wide definitions and settings together, because a backup has them in one frame of 16 MiB, as JSON.
+	maxWideStateBytes = 8 << 20
 )
 
 // validate checks a definition against the limits of the grid's level.
