@@ -32,6 +32,7 @@ type ownedTables struct {
 	refreshes chan refreshRequest
 	rounds    wake.Notifier // signals that one is done
 	outbox    *outbox
+	due       dueRound
 
 	followedMu sync.Mutex
 	followed   map[int]*rereader // by the index of a table with Follow
@@ -76,6 +77,8 @@ func (o *ownedTables) askRound() (round uint64) {
 func (o *ownedTables) awaitRound(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, loadPatience)
 	defer cancel()
+	o.due.forLoad.Store(true)
+	defer o.due.forLoad.Store(false)
 	for round := o.askRound(); ; {
 		done := o.rounds.Changed()
 		if o.progress.rounds().Done >= round {
@@ -125,7 +128,7 @@ func (o *ownedTables) loop(ctx context.Context) {
 
 // step brings all tables up to date as far as it can without waiting for their rereaders, and publishes the status.
 func (o *ownedTables) step(ctx context.Context) {
-	asked := o.progress.rounds().Asked
+	asked := o.due.get(&o.progress)
 	done, differences := asked, []string(nil)
 	db := o.db.Load()
 	switch {

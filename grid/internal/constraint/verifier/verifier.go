@@ -131,7 +131,10 @@ func (v *Verifier) awaitDefinition(ctx context.Context, def *space.Definition) e
 	for p := range calls {
 		calls[p] = &router.Call{Partition: space.PartitionID(p), Ops: []space.Op{private.Space.ProbeConstraints(def)}}
 	}
-	return v.do(ctx, calls)
+	if err := v.do(ctx, calls[:1]); err != nil { // during a load, which lasts many retries, one partition answers for all
+		return err
+	}
+	return v.do(ctx, calls[1:])
 }
 
 // do runs calls, and returns the first error.
