@@ -111,7 +111,7 @@ func parseConfig(text string) (*config, error) {
 			continue
 		}
 		t.quoted = name.Sanitize()
-		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(name[len(name)-1])), cmp.Or(t.Owner, source.OwnerDatabase)
+		t.Space, t.Owner = cmp.Or(t.Space, pgtable.SpaceName(t.Table)), cmp.Or(t.Owner, source.OwnerDatabase)
 		t.validate(&p)
 		t.validateIDReserve(&p)
 		t.parseCounters(&p)
@@ -125,21 +125,6 @@ func parseConfig(text string) (*config, error) {
 		t.Follow = t.Follow || !t.followed() && c.shares()
 	}
 	return c, p.err()
-}
-
-// defaultSpace returns the part of a table's name after the last dot, with _ for what a space's name cannot have.
-func defaultSpace(table string) string {
-	return strings.Trim(identifier(table[strings.LastIndexByte(table, '.')+1:]), "_")
-}
-
-// identifier replaces everything but ASCII letters and digits by _.
-func identifier(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' {
-			return r
-		}
-		return '_'
-	}, name)
 }
 
 func (t *tableConfig) validate(p *problems) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/gridtest"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/reader/postgres"
@@ -80,28 +81,29 @@ func TestManyDefaultsSpareARowWithoutAnEntry(t *testing.T) {
 	s.wantRejected(1, "got the defaults of")
 }
 
-// All of 200 foreign keys to one table are checked, from both sides.
+// All of 300 foreign keys to one table are checked, from both sides.
 func TestManyReferencesToOneTable(t *testing.T) {
 	t.Parallel()
-	const children = 100
+	const children = 6
 	for name, options := range layouts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := shopOn(t, postgres.Shared.Server(t).NewDatabase(t))
 			s.sql("CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2);" +
-				repeated("CREATE TABLE c%d (id int PRIMARY KEY, author int REFERENCES users, owner int REFERENCES users ON DELETE CASCADE);", children))
+				repeated("CREATE TABLE c%d (id int PRIMARY KEY, author int REFERENCES users, owner int REFERENCES users ON DELETE CASCADE"+
+					repeated(", u%d int REFERENCES users ON DELETE SET NULL", 48)+");", children))
 			s.g = gridtest.New(t, 3, options...).Dial()
 			s.add("dsn: " + s.from() + "\ntables: [{table: users, owner: grid, constraints: true}" + repeated(", {table: c%d, owner: grid, constraints: true}", children) + "]")
 			for i := range children {
 				child := fmt.Sprint("c", i)
 				s.refusedBy(child+"_author_fkey", child, "1", `{"author":3}`)
-				s.refusedBy(child+"_owner_fkey", child, "1", `{"owner":3}`)
+				s.refusedBy(child+"_u47_fkey", child, "1", `{"u47":3}`)
 			}
-			s.refusedBy("", "c99", "1", `{"author":1,"owner":2}`)
-			s.refusedBy("c99_author_fkey", "users", "1", "")
+			s.refusedBy("", "c5", "1", `{"author":1,"owner":2}`)
+			s.refusedBy("c5_author_fkey", "users", "1", "")
 			s.refusedBy("", "users", "2", "")
 			s.refusedBy("", "users", "1", "")
-			s.wantInTable("SELECT (SELECT count(*) FROM users) + (SELECT count(*) FROM c99)", "0")
+			s.wantInTable("SELECT (SELECT count(*) FROM users) + (SELECT count(*) FROM c5)", "0")
 		})
 	}
 }
@@ -118,5 +120,36 @@ func TestLongEnum(t *testing.T) {
 	page, err := s.g.QueryPage(s.bounded(), "t", nil, grid.QueryOptions{OrderBy: "a"})
 	if s.must(err); len(page.Values) != 2 || string(page.Values[0].Key) != "2" {
 		t.Errorf("the order is %+v", page.Values)
+	}
+}
+
+// Every plan can be added: one for the most tables, of any names, with more settings than level 24 takes.
+func TestPlanOfManyTablesOfAnyNames(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("s", 63)
+	tables := []string{"заказы", "счета", "注文", "%", "invoices", "old.invoices", "old_invoices", `"a.b"`, "b", "a b", "a_b", "a-b", "Select", "select", long + "." + long, long}
+	schema := "CREATE SCHEMA old; CREATE SCHEMA " + long + "; CREATE TYPE pair AS (a int, b int);"
+	for i := len(tables); i < 256; i++ {
+		tables = append(tables, fmt.Sprintf("t%03d%s", i, long[:59]))
+	}
+	for _, table := range tables {
+		name, err := pgtable.ParseName(table)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// A column without a mapping makes the plan list the others.
+		schema += "CREATE TABLE " + name.Sanitize() + " (id int PRIMARY KEY, p pair" + repeated(", "+long[:60]+"%d int", 12) + ");"
+	}
+	s := newShop(t, schema)
+	plan, err := sinkkinds.PlanReader(s.bounded(), s.from(), tables, source.OwnerGrid)
+	s.must(err)
+	s.must(s.g.AddReader(s.bounded(), "shop", sinkkinds.Postgres, plan))
+	s.mentions(plan, "table: invoices\n    space: invoices\n", "table: old.invoices\n    space: old_invoices\n", "table: заказы\n    space: table_")
+	if added, err := s.g.Readers(s.bounded()); err != nil || len(added) != 1 || len(plan) <= 256<<10 {
+		t.Errorf("a plan of %d bytes has added %d readers, %v", len(plan), len(added), err)
+	}
+	followed, err := sinkkinds.Database(s.from()).Followable(s.bounded(), []string{"заказы", "invoices", "old.invoices", "missing"})
+	if len(followed) != 3 || err != nil {
+		t.Errorf("a unit would follow %q, %v", followed, err)
 	}
 }

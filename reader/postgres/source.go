@@ -136,7 +136,7 @@ func open(dsn string, c *config, s source.Settings) (*database, error) {
 // _, and their names are shared by all databases of a server, so a checksum tells the rest apart.
 func slotName(cluster, database, reader string) string {
 	sum := crc32.ChecksumIEEE([]byte(cluster + "\x00" + database + "\x00" + reader))
-	return fmt.Sprintf("spacegrid_%.40s_%08x", strings.ToLower(identifier(reader)), sum)
+	return fmt.Sprintf("spacegrid_%.40s_%08x", strings.ToLower(pgtable.Identifier(reader)), sum)
 }
 
 func (db *database) publication() string { return cmp.Or(db.config.Publication, db.slot) }

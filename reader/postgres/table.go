@@ -8,30 +8,13 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
-// treeQuery selects the table $1 with its partitions or children. Unlike pg_partition_tree, it
-// takes no lock and reads the transaction's snapshot.
-const treeQuery = `
-WITH RECURSIVE tree(oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)`
-
-// storageQuery describes each table that stores rows of $1. $2 are the key columns.
-const storageQuery = treeQuery + `
-SELECT c.oid::regclass::text, c.oid <> $1 AND NOT relispartition, relkind = 'r' AND relpersistence = 'p',
-	relreplident = 'f' OR EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
-		AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
-		AND $2::text[] <@ ARRAY(SELECT attname::text FROM pg_attribute
-			WHERE attrelid = c.oid AND attnum = ANY (indkey[0:indnkeyatts - 1]))),
-	EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisunique AND indimmediate AND indexprs IS NULL AND indpred IS NULL
-		AND $2::text[] @> ARRAY(SELECT attname::text FROM pg_attribute
-			WHERE attrelid = c.oid AND attnum = ANY (indkey[0:indnkeyatts - 1]))),
-	relreplident = 'f' AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated = 'v' AND NOT attisdropped)
-FROM tree JOIN pg_class c USING (oid) WHERE relkind <> 'p' ORDER BY 1`
+const treeQuery = pgtable.TreeQuery
 
 // table joins a table's settings with what the catalog said at one time. It is immutable.
 type table struct {
@@ -68,9 +51,8 @@ func describeTable(ctx context.Context, q pgtable.Querier, c *tableConfig) (*tab
 // newTable is describeTable for a table that has been read from the catalog.
 func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, c *tableConfig) (*table, error) {
 	var p problems
-	if described.Kind != 'r' && described.Kind != 'p' {
-		p.addf("%s is a view or a foreign table; a reader needs a table, but `spacegrid import --from` can copy it once", c.Table)
-		return nil, p.err()
+	if err := described.CheckIsTable(); err != nil {
+		return nil, err
 	}
 	options := pgtable.Options{Key: c.Key}
 	for _, want := range c.Columns {
@@ -99,87 +81,14 @@ func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, 
 	return t, p.err()
 }
 
-// storage is a row of storageQuery.
-type storage struct {
-	Name          string // quoted for SQL
-	Child, Logged bool
-	// Identified says that the replica identity includes the key, and Immediate that the key is not deferrable.
-	Identified, Immediate bool
-	Virtual               bool // the replica identity has a virtual generated column
-}
-
-func (t *table) readStorage(ctx context.Context, q pgtable.Querier) ([]storage, error) {
-	rows, err := q.Query(ctx, storageQuery, t.codec.Table.OID, t.keyColumns())
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, pgx.RowToStructByPos[storage])
-}
-
-// checkKeyStored refuses generated key columns, which can neither be written nor, before version 18, replicated.
-func (t *table) checkKeyStored() error {
-	var p problems
-	for _, i := range t.codec.Key {
-		if c := t.codec.Columns[i]; c.Generated {
-			p.addf("key column %s of %s is generated, so it can neither be followed nor written; choose another key", c.Name, t)
-		}
-	}
-	return p.err()
-}
-
-// checkReplicable lists what keeps the log from identifying every changed row.
 func (t *table) checkReplicable(ctx context.Context, q pgtable.Querier) error {
-	var p problems
-	p.add(t.checkKeyStored())
-	stored, err := t.readStorage(ctx, q)
-	p.add(err)
-	for _, s := range stored {
-		switch {
-		case s.Child:
-			p.addf("table %s inherits from %s, and PostgreSQL replicates it separately; only declarative partitions can be followed", s.Name, t)
-		case !s.Logged:
-			p.addf("table %s is unlogged or foreign, so its changes are not replicated; for an unlogged table run: ALTER TABLE %[1]s SET LOGGED", s.Name)
-		case !s.Immediate:
-			p.addf("the key of table %s is deferrable, so two rows can share it within a transaction; it needs a unique index that is not", s.Name)
-		case !s.Identified:
-			p.addf("table %s has no replica identity that includes its key, and without one a publication makes UPDATE and DELETE fail; run: ALTER TABLE %[1]s REPLICA IDENTITY %s",
-				s.Name, t.keyIdentity())
-		case s.Virtual:
-			p.addf("table %s has REPLICA IDENTITY FULL and a virtual generated column, so a publication makes UPDATE and DELETE fail; "+
-				"give it a unique index on its key, NOT NULL, as its identity: ALTER TABLE %[1]s REPLICA IDENTITY %s", s.Name, strings.Replace(t.keyIdentity(), "FULL", "USING INDEX …", 1))
-		}
-	}
-	return p.err()
+	stored, err := t.codec.Table.ReadStorage(ctx, q, t.keyColumns())
+	return errors.Join(err, stored.CheckReplicable())
 }
 
-// keyIdentity returns the cheapest replica identity that includes the key. A partition has indexes of its own names.
-func (t *table) keyIdentity() string {
-	key := slices.Sorted(slices.Values(t.keyColumns()))
-	nullable := slices.ContainsFunc(t.codec.Key, func(i int) bool { return !t.codec.Columns[i].NotNull })
-	for _, x := range t.codec.Table.Indexes {
-		switch {
-		case nullable || !x.Unique || !slices.Equal(key, slices.Sorted(slices.Values(x.Columns))):
-		case x.Primary:
-			return "DEFAULT"
-		case t.codec.Table.Kind != 'p':
-			return "USING INDEX " + quote(x.Name)
-		}
-	}
-	return "FULL"
-}
-
-// checkWritable lists what keeps the sink from writing rows by their keys.
 func (t *table) checkWritable(ctx context.Context, q pgtable.Querier) error {
-	var p problems
-	p.add(t.checkKeyStored())
-	stored, err := t.readStorage(ctx, q)
-	p.add(err)
-	for _, s := range stored {
-		if !s.Child && !s.Immediate && t.codec.Table.Unique(t.keyColumns()) {
-			p.addf("the key of table %s is deferrable, so INSERT … ON CONFLICT cannot use it; it needs a unique index that is not", s.Name)
-		}
-	}
-	return p.err()
+	stored, err := t.codec.Table.ReadStorage(ctx, q, t.keyColumns())
+	return errors.Join(err, stored.CheckWritable())
 }
 
 // describer is describeTable or describeCurrent.

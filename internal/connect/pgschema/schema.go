@@ -60,6 +60,9 @@ type Table struct {
 	Checks      []Check
 	// Rows is the estimate of the table's statistics.
 	Rows int64
+
+	described *pgtable.Table
+	storage   pgtable.Storage
 }
 
 // Detail is what a tablefit.Column leaves out.
@@ -92,7 +95,7 @@ func Schema(ctx context.Context, dsn string, names []string) (tables []Table, er
 		}
 		tables, err = describeAll(ctx, conn, names)
 		for i := 0; err == nil && i < len(tables); i++ {
-			if err = tables[i].readConstraints(ctx, conn); err == nil {
+			if err = cmp.Or(tables[i].readStorage(ctx, conn), tables[i].readConstraints(ctx, conn)); err == nil {
 				err = conn.QueryRow(ctx, rowsQuery, tables[i].OID).Scan(&tables[i].Rows)
 			}
 		}
@@ -153,8 +156,8 @@ func (t *Table) read(ctx context.Context, conn *pgx.Conn) error {
 		t.Problem = err.Error()
 	case err != nil:
 		return err
-	case described.Kind != 'r' && described.Kind != 'p':
-		t.Problem = t.Name + " is a view or a foreign table, which a reader cannot follow; spacegrid import --from copies it once"
+	case described.CheckIsTable() != nil:
+		t.Problem = described.CheckIsTable().Error()
 	case described.Key() == nil:
 		t.Problem = fmt.Sprintf("table %s has no primary key; add one, or a unique index on NOT NULL columns", t.Name)
 	case slices.ContainsFunc(described.Key(), func(name string) bool { return columnOf(described.Column(name)).Kind == "" }):
@@ -177,6 +180,7 @@ func (t *Table) readColumns(ctx context.Context, conn *pgx.Conn, described *pgta
 	if err != nil {
 		return err
 	}
+	t.described = described
 	t.OID, t.Key, t.Indexes = described.OID, described.Key(), described.Indexes
 	for i := range described.Columns {
 		c, more := &described.Columns[i], details{}

@@ -2,6 +2,8 @@ package sinkkinds
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -28,23 +30,43 @@ func (d Database) Describe(ctx context.Context, names []string) (map[string]tabl
 	return byName, nil
 }
 
-// Followable implements unittables.Database. It plans each table by itself, because two may have the same default space.
-func (d Database) Followable(ctx context.Context, names []string) (followable []string, _ error) {
+// Followable implements unittables.Database. One plan usually follows all tables. If it does not, each of the others is planned by
+// itself, because a table that the role cannot publish keeps a plan from following any.
+func (d Database) Followable(ctx context.Context, names []string) ([]string, error) {
+	described, err := d.Describe(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	// Adding the reader reports what is wrong with a table.
+	names = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return described[name].Problem != "" })
+	if len(names) == 0 {
+		return nil, nil
+	}
+	followable, _ := d.followedInPlan(ctx, names) // the plans of single tables tell which one fails
 	for _, name := range names {
-		plan, err := PlanReader(ctx, string(d), []string{name}, source.OwnerGrid)
+		if slices.Contains(followable, name) {
+			continue
+		}
+		alone, err := d.followedInPlan(ctx, []string{name})
 		if err != nil {
-			if _, err := d.Describe(ctx, nil); err != nil {
-				return nil, err
-			}
-			continue // the database answers, so adding the reader reports what is wrong with the table
+			return nil, fmt.Errorf("find out whether table %s can be followed: %w", name, err)
 		}
-		tables, err := Readers()[Postgres].Tables(plan)
-		if err != nil {
-			return nil, err
-		}
-		if tables[0].Follow {
-			followable = append(followable, name)
-		}
+		followable = append(followable, alone...)
 	}
 	return followable, nil
+}
+
+// followedInPlan returns those of some tables of the grid that their plan follows.
+func (d Database) followedInPlan(ctx context.Context, names []string) (followed []string, _ error) {
+	plan, err := PlanReader(ctx, string(d), names, source.OwnerGrid)
+	if err != nil {
+		return nil, err
+	}
+	tables, err := Readers()[Postgres].Tables(plan)
+	for i := range tables {
+		if tables[i].Follow {
+			followed = append(followed, tables[i].Name)
+		}
+	}
+	return followed, err
 }

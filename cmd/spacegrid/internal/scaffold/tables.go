@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
@@ -56,15 +56,19 @@ func ValidOwner(owner source.Owner) bool { return ownerNames[owner] != "" }
 // ForTables plans an application with a struct for each table that can have one.
 func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
 	app := &Tables{owner: owner}
-	spaces, types, variables := names{}, names{}, names{}
+	var tableNames []string
 	for i := range described {
 		d := &described[i]
 		if problem := app.problem(d); problem != "" {
 			app.LeftOut = append(app.LeftOut, problem)
 			continue
 		}
-		name := spaces.unique(spaceName(d.Name))
-		app.tables = append(app.tables, &table{Table: d, Space: name, Type: types.unique(goName(singular(name))), Variable: variables.unique(goName(name))})
+		app.tables, tableNames = append(app.tables, &table{Table: d}), append(tableNames, d.Name)
+	}
+	types, variables := names{}, names{}
+	for i, spaceName := range pgtable.SpaceNames(tableNames) {
+		t := app.tables[i]
+		t.Space, t.Type, t.Variable = spaceName, types.unique(goName(singular(t.Name))), variables.unique(goName(t.Name))
 	}
 	for _, t := range app.tables {
 		app.adviseOnSize(t)
@@ -80,8 +84,8 @@ func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
 // problem says why a table is left out, or returns "".
 func (app *Tables) problem(t *pgschema.Table) string {
 	switch {
-	case t.Problem != "":
-		return t.Problem
+	case t.WhyUnusable(app.owner) != "":
+		return t.WhyUnusable(app.owner)
 	case slices.ContainsFunc(app.tables, func(other *table) bool { return other.OID == t.OID }):
 		return fmt.Sprintf("table %s is named twice", t.Name)
 	case len(app.tables) == maxTables:
@@ -141,14 +145,4 @@ func (app *Tables) sample() *table {
 		}
 	}
 	return nil
-}
-
-// spaceName returns a valid name for the space of a table, with room for a number and for the names of its queues.
-func spaceName(table string) string {
-	const room = space.MaxNameBytes - len("999-rejected-dead")
-	name := strings.Join(strings.FieldsFunc(table, func(r rune) bool { return r > 'z' || !isWordRune(r) }), "_")
-	if name == "" {
-		return "table"
-	}
-	return name[:min(len(name), room)]
 }

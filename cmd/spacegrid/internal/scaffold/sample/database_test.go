@@ -38,7 +38,7 @@ func TestStructsFitTheirTables(t *testing.T) {
 	before := rows()
 	must(t, errors.Join(
 		rewrite[Category](ctx, g, "categories"), rewrite[Film](ctx, g, "films"), rewrite[Show](ctx, g, "Shows"),
-		rewrite[SalesSeat](ctx, g, "sales_seats"), rewrite[Payment](ctx, g, "payments"), g.FlushSink(ctx, unitName),
+		rewrite[SalesSeat](ctx, g, "seats"), rewrite[Payment](ctx, g, "payments"), g.FlushSink(ctx, unitName),
 	))
 	if after := rows(); after != before {
 		t.Errorf("the rows were\n%s\nand are\n%s", before, after)

@@ -15,7 +15,7 @@ func handleRejections(u *processingunit.Unit) {
 		"categories",
 		"films",
 		"payments",
-		"sales_seats",
+		"seats",
 	} {
 		processingunit.OnRejected(u, table, rejected, processingunit.WorkOptions{Workers: 1})
 	}

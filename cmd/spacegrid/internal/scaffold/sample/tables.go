@@ -26,18 +26,18 @@ func declareTables(u *processingunit.Unit) *tables {
 		Categories: processingunit.TableWith[Category](u, "categories", processingunit.GridOwns, processingunit.TableOptions{Omit: []string{"api_key"}}),
 		Films:      processingunit.Table[Film](u, "films", processingunit.GridOwns),
 		Payments:   processingunit.Table[Payment](u, "payments", processingunit.GridOwns),
-		SalesSeats: processingunit.TableWith[SalesSeat](u, "sales_seats", processingunit.GridOwns, processingunit.TableOptions{Table: "sales.seats"}),
+		SalesSeats: processingunit.TableWith[SalesSeat](u, "seats", processingunit.GridOwns, processingunit.TableOptions{Table: "sales.seats"}),
 	}
 }
 
 // counters returns the method Count of each space, by its name.
 func (t *tables) counters() map[string]func(context.Context, grid.Filter) (int64, error) {
 	return map[string]func(context.Context, grid.Filter) (int64, error){
-		"Shows":       t.Shows.Count,
-		"categories":  t.Categories.Count,
-		"films":       t.Films.Count,
-		"payments":    t.Payments.Count,
-		"sales_seats": t.SalesSeats.Count,
+		"Shows":      t.Shows.Count,
+		"categories": t.Categories.Count,
+		"films":      t.Films.Count,
+		"payments":   t.Payments.Count,
+		"seats":      t.SalesSeats.Count,
 	}
 }
 
@@ -92,8 +92,8 @@ type Film struct {
 type Payment struct {
 	Paid    time.Time       `grid:"paid,key"`
 	ID      int32           `grid:"id,key"`
-	Seat    int32           `grid:"seat,notnull,references=sales_seats:2,ondelete=cascade"`
-	SeatRow int32           `grid:"seat_row,notnull,references=sales_seats:1"`
+	Seat    int32           `grid:"seat,notnull,references=seats:2,ondelete=cascade"`
+	SeatRow int32           `grid:"seat_row,notnull,references=seats:1"`
 	Amount  decimal.Decimal `grid:"amount,notnull,decimal"`
 }
 
