@@ -10,8 +10,9 @@ import (
 
 // The files that `make long` looks for in the directory DATA.
 const (
-	citiesFile  = "cities.jsonl.gz"
-	strikesFile = "birdstrikes.csv"
+	citiesFile    = "cities.jsonl.gz"
+	strikesFile   = "birdstrikes.csv"
+	schemasFolder = "schemas"
 )
 
 // resize is the value of RAFT_GROUPS for a grid that grows and shrinks.
@@ -79,6 +80,15 @@ func data() []Suite {
 			Name: "old-orders", About: "start a sale in front of `OLD_ORDERS`, and sell a twentieth as many in flat memory",
 			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 9 * minute,
 			steps: runs(proof("./internal/integration", "^TestASaleInFrontOfOldOrders$", uncached+"-v -past.orders=$(OLD_ORDERS)")),
+		},
+		{
+			Name: "schemas", About: "plan, generate, build and deploy each PostgreSQL schema `NAME.sql` in the folder `DATA`, and count the constraints that the grid checks",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 15 * minute,
+			steps: runs(
+				sh(`[ -d "$(DATA)" ] || { echo "give a folder: make schemas DATA=/path/to/`+schemasFolder+`"; exit 1; }`),
+				proof("./internal/proof/schemas", "$(SCHEMAS)", uncached+`-v -schemas.dir="$(realpath "$(DATA)")"`),
+			),
+			parts: cutAll(withInput(schemasFolder, part("plans", 5*minute, "SCHEMAS=Plans"), part("applications", 10*minute, "SCHEMAS=Applications"))),
 		},
 		{
 			Name: "oscar", About: "10,000 holds on an item that django-oscar sells too, under faults, with one group and with three; installs it from PyPI",

@@ -75,6 +75,11 @@ func applications() []Suite {
 			steps: runs(proof("./internal/proof/released", "^TestErrorsAcrossReleases$", "-count=1 -timeout 20m -errors.release=a44dc660")),
 		},
 		{
+			Name: "released-wide", About: "a client of 0.7.0 works beside a space whose definition it cannot decode",
+			Kind: Long, Cores: Computes, Usual: 2 * minute,
+			steps: runs(proof("./internal/proof/released", "^TestWideSpaceAcrossReleases$", "-count=1 -timeout 20m -wide.release=a44dc660")),
+		},
+		{
 			Name: "live-bench", About: "10,000 subscribers of a live route, beside those of the HTTP port",
 			Kind: Benchmark, Quiet: true, Usual: 3 * minute,
 			steps: runs(proof(chaos+"pages", "^TestSubscribers$", "-count=1 -timeout 30m -subscribers 10000")),
