@@ -43,11 +43,11 @@ func checkLimits(def *space.Definition, key, fields []byte) error {
 	return nil
 }
 
-// checkWrite checks the constraints about one entry for a write that replaces it. Only if a bound on a counter may be
-// the reason for a refusal, it reads the entry, since a write that leads back to the bound passes.
+// checkWrite checks the constraints about one entry for a write that replaces it. It reads the entry only after a refusal,
+// and only if the write may pass because of what it replaces.
 func (tx *Tx) checkWrite(def *space.Definition, key, fields []byte) error {
 	refusal := constraint.CheckEntry(def, key, nil, fields)
-	if refusal == nil || private.Space.Counters(&def.Source).IsZero() {
+	if refusal == nil || !constraint.DependsOnBefore(def) {
 		return refusal
 	}
 	before, err := tx.read(def.Name, key, false)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 )
 
 // The numbered fields of a definition that have its Constraints and its KeyFields.
@@ -183,14 +183,7 @@ func (c *Constraint) problem() string {
 func (d *Definition) validateConditions() error {
 	for i := range d.Constraints {
 		c := &d.Constraints[i]
-		if c.Condition == "" && c.Kind != Check {
-			continue
-		}
-		holds, err := d.parseCondition(c.Condition)
-		if err == nil {
-			_, err = predicate.Not(holds)
-		}
-		if err != nil {
+		if err := d.validateCondition(c); err != nil {
 			return &Error{Code: CodeInvalid, Detail: fmt.Sprintf("space %q: constraint %q: %v", d.Name, c.Name, err)}
 		}
 	}
@@ -274,10 +267,11 @@ func (d *Definition) checkConstraint(c *Constraint) error {
 			return d.refuseFilter(fmt.Sprintf("field %s is not declared", name))
 		}
 	}
-	if c.Condition == "" {
-		return nil
+	_, filter, err := sqlrule.CutUniqueKey(c.Condition, len(c.Fields))
+	if filter == "" {
+		return err
 	}
-	holds, err := d.parseCondition(c.Condition)
+	holds, err := d.parseCondition(filter)
 	if err != nil {
 		return err
 	}

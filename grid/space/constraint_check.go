@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 )
 
 // A partition checks the constraints that are about one entry. Those that span entries need other partitions, so a
@@ -31,6 +32,8 @@ type entryCheck struct {
 	typed         []string
 	// counted is set if the condition consists of bounds on counters. A declared bound has nothing else.
 	counted *boundCheck
+	// rules is set, and nothing else, for the rules of a table.
+	rules *ruleCheck
 }
 
 // entryChecks parses the conditions of a valid definition, so keep the result.
@@ -50,7 +53,23 @@ func (d *Definition) entryChecks() (checks entryChecks) {
 		}
 		checks = append(checks, check)
 	}
-	return append(checks, d.boundChecks()...)
+	return slices.Concat(checks, d.boundChecks(), d.ruleChecks())
+}
+
+// validateCondition fails if the condition of a constraint does not parse.
+func (d *Definition) validateCondition(c *Constraint) (err error) {
+	filter := c.Condition
+	if c.Kind == Unique {
+		_, filter, err = sqlrule.CutUniqueKey(c.Condition, len(c.Fields))
+	}
+	if err != nil || filter == "" && c.Kind != Check {
+		return err
+	}
+	holds, err := d.parseCondition(filter)
+	if err == nil {
+		_, err = predicate.Not(holds)
+	}
+	return err
 }
 
 // parseCondition returns the condition of a constraint, bound to the declared fields.
@@ -66,6 +85,9 @@ func (d *Definition) parseCondition(text string) (*predicate.Predicate, error) {
 // quote them, because the writer may have no right to read them. before is what they replace, or nil.
 func (checks entryChecks) violation(spaceName string, key, before, fields []byte) *Error {
 	for i := range checks {
+		if rules := checks[i].rules; rules != nil { // they come last
+			return rules.violation(spaceName, key, before, fields)
+		}
 		if problem := checks[i].problem(before, fields); problem != "" {
 			return (&ConstraintError{Space: spaceName, Name: checks[i].Name, Kind: checks[i].Kind}).because("entry %.128q %s", key, problem)
 		}

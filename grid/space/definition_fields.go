@@ -34,7 +34,8 @@ func (d *Definition) numberedFields() []byte {
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
 	b = appendCounters(b, d.Source.counters)
-	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
+	b = appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows)))
+	return append(appendRules(b, d.Source.rules), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -73,6 +74,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source.columns = readColumns(&value)
 		case fieldCounters:
 			d.Source.counters = readCounters(&value)
+		case fieldRules:
+			d.Source.rules = readRules(&value)
 		case fieldConstraints:
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
@@ -101,6 +104,8 @@ func (d *Definition) Level() Level {
 		return levelNewRows
 	case !d.Source.counters.IsZero():
 		return levelCounters
+	case d.hasRules():
+		return levelRules
 	case d.hasColumns():
 		return LevelColumns
 	case len(d.Constraints) > 0, len(d.KeyFields) > 0, d.hasSQLTypes(), len(d.Aliases) > 0:

@@ -5,6 +5,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
@@ -84,6 +85,13 @@ func (privateAPI) CorrectionOp(d *Definition, e *Entry, corrections []counter.Co
 func (privateAPI) RestoreOp(d *Definition, e *Entry, corrections []counter.Correction, row []byte) Op {
 	return d.restoreOp(e, corrections, row)
 }
+
+// The rules of tables.
+
+func (privateAPI) LevelRules() Level                 { return levelRules }
+func (privateAPI) HasRules(d *Definition) bool       { return d.hasRules() }
+func (privateAPI) Rules(s *Source) sqlrule.Set       { return s.rules }
+func (privateAPI) SetRules(s *Source, r sqlrule.Set) { s.rules = r }
 
 // Constraints.
 

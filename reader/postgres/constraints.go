@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -29,7 +30,7 @@ func (db *database) Constraints(ctx context.Context, known string) (all []source
 // changedConstraints returns no constraints if their version is the known one.
 func (db *database) changedConstraints(ctx context.Context, known string) (all []source.TableConstraints, version string, err error) {
 	// The version is read first, so a change in between only causes one more reading.
-	if err := db.pool.QueryRow(ctx, constraintsVersionQuery, quotedNames(db.config.Tables)).Scan(&version); err != nil {
+	if version, err = pgtable.ConstraintsVersion(ctx, db.pool, quotedNames(db.config.Tables)); err != nil {
 		return nil, "", fmt.Errorf("read the catalog: %w", err)
 	}
 	if version == known {
@@ -47,6 +48,14 @@ func (db *database) changedConstraints(ctx context.Context, known string) (all [
 	return all, version, err
 }
 
+func readConstraints(ctx context.Context, q pgtable.Querier, tables []*table) (*pgtable.Constraints, error) {
+	var oids []uint32
+	for _, t := range tables {
+		oids = append(oids, t.codec.Table.OID)
+	}
+	return pgtable.ReadConstraints(ctx, q, oids)
+}
+
 // currentTables returns the description of every table. It reads again those that have been altered.
 func (db *database) currentTables(ctx context.Context) ([]*table, error) {
 	db.describeAll(ctx)
@@ -62,9 +71,9 @@ func (db *database) currentTables(ctx context.Context) ([]*table, error) {
 }
 
 // constraintsOf returns the constraints of the tables, with their limits.
-func (db *database) constraintsOf(catalog *constraintCatalog, tables []*table) ([]source.TableConstraints, error) {
+func (db *database) constraintsOf(catalog *pgtable.Constraints, tables []*table) ([]source.TableConstraints, error) {
 	var p problems
-	all := catalog.decide(tables, false)
+	all := decide(catalog, tables, false)
 	for i, t := range tables {
 		c := db.config.Tables[i]
 		c.Key = t.keyColumns()
@@ -85,11 +94,11 @@ func (db *database) describeConstraints(ctx context.Context, tables []*table, de
 		return err
 	}
 	all, err := db.constraintsOf(catalog, tables)
-	for i, possible := range catalog.decide(tables, true) {
+	for i, possible := range decide(catalog, tables, true) {
 		d := &descriptions[i]
 		d.Constraints = all[i]
 		for _, c := range possible.List {
-			if !tables[i].Constraints && !tables[i].followed() && c.Unchecked == "" && c.Rule != nil && c.Rule.Kind <= space.Check {
+			if !tables[i].Constraints && !tables[i].followed() && c.Unchecked == "" && (c.Rule != nil && c.Rule.Kind <= space.Check || c.Kind == space.Check.String()) {
 				d.Checkable = append(d.Checkable, c.Name)
 			}
 		}
@@ -112,7 +121,7 @@ func (db *database) constraintNotes(ctx context.Context, tables []*table) ([]str
 		defs[i] = t.codec.Definition(t.Space)
 	}
 	notes := []string{constraintsNote}
-	_, lists := source.Constrain(defs, all)
+	_, lists := source.Fit(space.NewestLevel, defs, all)
 	for i, list := range lists {
 		notes = append(notes, fmt.Sprintf("Who checks the constraints of %s:", tables[i]))
 		for _, c := range list {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 const (
@@ -26,9 +28,9 @@ func (t *tableConfig) validateNewRows(p *problems) {
 
 // whyPartial says why an old row may have a unique value that the grid has found free, or returns "". None can if the value
 // includes a key from a sequence, or a reference to a parent that is new itself.
-func (t *constrainedTable) whyPartial(x *indexFacts) string {
+func (t *constrainedTable) whyPartial(x *pgtable.IndexFacts) string {
 	includes := func(columns []string) bool {
-		return !slices.ContainsFunc(columns, func(name string) bool { return !slices.Contains(x.Columns, name) })
+		return !slices.ContainsFunc(columns, func(name string) bool { return !slices.Contains(x.Columns(), name) })
 	}
 	drawn := len(t.codec.Key) == 1 && t.codec.Columns[t.codec.Key[0]].Default && includes(t.keyColumns())
 	return because(t.newRowsOnly() && !drawn && !slices.ContainsFunc(t.newParents, includes),

@@ -43,16 +43,9 @@ SELECT concat_ws(':', CASE WHEN has_function_privilege('pg_control_system()', 'E
 	EXISTS (SELECT FROM pg_class WHERE relhasrules AND oid IN ` + namedTree + `)
 FROM (SELECT $1::text) AS tables(name)`
 
-// constantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
-// arrays, and immutable functions of the server itself, which the casts are.
-const constantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR) )'
-		AND NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':funcid (\d+)', 'g') f(id) JOIN pg_proc p ON p.oid = id[1]::oid
-			WHERE provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace)
-	THEN pg_get_expr(tree, 0) ELSE '' END`
-
 // ownedColumnsQuery describes the columns of table $1.
 const ownedColumnsQuery = `
-SELECT attname::text, a.xmin::text, ` + enumLabels + `, ` + constantExpression + `
+SELECT attname::text, a.xmin::text, ` + enumLabels + `, ` + pgtable.ConstantExpression + `
 FROM pg_attribute a JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum),
 	LATERAL (SELECT coalesce(adbin, typdefaultbin)) AS d(tree)
 WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`

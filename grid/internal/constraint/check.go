@@ -149,8 +149,7 @@ func (c *checker) checkUnique(u *space.Constraint, change *Change) error {
 	}
 	other, err := c.holder(def, u, reservation, change.Key)
 	if err == nil && other.Fields == nil && !u.Verified {
-		values, _ := valuesOf(change.After, u.Fields)
-		other, err = c.searchHolder(def, u, values, change.Key)
+		other, err = c.searchHolder(def, u, comparedValues(def, u, change.After), change.Key)
 	}
 	switch {
 	case err != nil:
@@ -181,6 +180,9 @@ func (c *checker) holder(def *space.Definition, u *space.Constraint, reservation
 
 // searchHolder is holder for a value that may lack its reservation.
 func (c *checker) searchHolder(def *space.Definition, u *space.Constraint, values [][]byte, except []byte) (Entry, error) {
+	if uniqueConditionOf(def, u).key != nil {
+		return c.searchKeyHolder(def, u, values, except)
+	}
 	condition, err := having(def, u, u.Fields, values)
 	if err != nil {
 		return Entry{}, err

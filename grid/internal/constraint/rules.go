@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -23,9 +24,9 @@ const hashBytes = 18
 
 // conditions are the parsed conditions of a space's constraints, with what they were made from.
 type conditions struct {
-	of      space.Definition // only its fields, constraints and counters
+	of      space.Definition // only its fields, constraints and source
 	checks  func(spaceName string, key, before, fields []byte) *space.Error
-	partial map[string]*predicate.Predicate // by the name of a unique constraint
+	partial map[string]uniqueCondition // by the name of a unique constraint
 	// unreadable is set instead if this program cannot parse one. A client does not validate them when it gets a definition.
 	unreadable error
 }
@@ -40,10 +41,10 @@ func conditionsOf(def *space.Definition) *conditions {
 	if err := private.Space.ValidateConditions(def); err != nil {
 		return &conditions{unreadable: fmt.Errorf("grid: nothing was written, because this program cannot check a constraint (upgrade it): %w", err)}
 	}
-	c := &conditions{of: def.Clone(), checks: private.Space.EntryChecks(def), partial: map[string]*predicate.Predicate{}}
+	c := &conditions{of: def.Clone(), checks: private.Space.EntryChecks(def), partial: map[string]uniqueCondition{}}
 	for i := range def.Constraints {
 		if u := &def.Constraints[i]; isPartial(*u) {
-			c.partial[u.Name], _ = private.Space.ParseCondition(def, u.Condition) // the definition is valid
+			c.partial[u.Name] = parseUnique(def, u)
 		}
 	}
 	parsed.Store(def.Name, c)
@@ -53,13 +54,13 @@ func conditionsOf(def *space.Definition) *conditions {
 func (c *conditions) fit(def *space.Definition) bool {
 	return slices.EqualFunc(c.of.Constraints, def.Constraints, func(a, b space.Constraint) bool {
 		return a.Name == b.Name && a.Kind == b.Kind && a.Condition == b.Condition && a.Length == b.Length && slices.Equal(a.Fields, b.Fields)
-	}) && slices.Equal(c.of.Fields, def.Fields) && private.Space.Counters(&c.of.Source) == private.Space.Counters(&def.Source)
+	}) && slices.Equal(c.of.Fields, def.Fields) && c.of.Source == def.Source
 }
 
 // CheckEntry returns the error for the first constraint about one entry that the given fields break, or nil. before has
-// the fields that they replace, or is nil. It matters only to the bounds of counters.
+// the fields that they replace, or is nil. It matters only if DependsOnBefore.
 func CheckEntry(def *space.Definition, key, before, fields []byte) error {
-	if len(def.Constraints) == 0 && private.Space.Counters(&def.Source).IsZero() {
+	if len(def.Constraints) == 0 && !DependsOnBefore(def) {
 		return nil
 	}
 	c := conditionsOf(def)
@@ -72,14 +73,17 @@ func CheckEntry(def *space.Definition, key, before, fields []byte) error {
 	return nil
 }
 
+// DependsOnBefore reports whether CheckEntry may pass fields only because of those that they replace: a counter on its way back
+// to a bound, or a value that the table holds already.
+func DependsOnBefore(def *space.Definition) bool {
+	return !private.Space.Counters(&def.Source).IsZero() || !private.Space.Rules(&def.Source).IsZero()
+}
+
 // Reservation returns the key of the reservation that an entry needs for a unique constraint. It is nil if the entry
 // needs none: fields is nil, does not match the condition, or has a null.
 func Reservation(def *space.Definition, u *space.Constraint, fields []byte) []byte {
-	if fields == nil || u.Condition != "" && !conditionsOf(def).partial[u.Name].Match(fields) {
-		return nil
-	}
-	values, complete := valuesOf(fields, u.Fields)
-	if !complete && !u.NullsEqual {
+	values := comparedValues(def, u, fields)
+	if values == nil {
 		return nil
 	}
 	return reservationOf(def, u, values)
@@ -111,11 +115,15 @@ func valuesOf(fields []byte, names []string) (values [][]byte, complete bool) {
 	return values, complete
 }
 
-// normalized returns one encoding for all values that are equal in a field: 1 and 1.0, or the decimals 1.5 and 1.50.
+// normalized returns one encoding for all values that are equal in a field: 1 and 1.0, the decimals 1.5 and 1.50, or
+// the times of one microsecond in a table.
 func normalized(def *space.Definition, name string, v []byte) []byte {
 	path := pathOf(name)
 	if slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Type == predicate.Decimal && f.Path == path }) {
 		return decimal.Key(nil, v)
+	}
+	if def.Source.Number != 0 {
+		v = sqltype.InMicroseconds(v)
 	}
 	if msgp.KindOf(v) == msgp.Float {
 		if f, _, err := msgp.ReadFloat(v); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<63 {
@@ -136,24 +144,31 @@ func pathOf(name string) string {
 // having returns the condition that the named fields have the given values, and that an entry falls under the unique
 // constraint u, unless that is nil.
 func having(def *space.Definition, u *space.Constraint, names []string, values [][]byte) ([]byte, error) {
-	tests := make([]*predicate.Predicate, 0, len(names)+1)
+	tests := make([]*predicate.Predicate, len(names))
 	for i, name := range names {
-		var test *predicate.Predicate
-		value, err := msgp.Decode(values[i])
-		switch {
-		case err != nil:
-		case value == nil:
-			test, err = predicate.IsNull(pathOf(name))
-		default:
-			test, err = predicate.Eq(pathOf(name), value)
-		}
-		if err != nil {
+		var err error
+		if tests[i], err = equalTo(name, values[i]); err != nil {
 			return nil, err
 		}
-		tests = append(tests, test)
 	}
-	if u != nil && u.Condition != "" {
-		tests = append(tests, conditionsOf(def).partial[u.Name])
+	return allOf(def, uniqueConditionOf(def, u).filter, tests)
+}
+
+func equalTo(name string, v []byte) (*predicate.Predicate, error) {
+	switch value, err := msgp.Decode(v); {
+	case err != nil:
+		return nil, err
+	case value == nil:
+		return predicate.IsNull(pathOf(name))
+	default:
+		return predicate.Eq(pathOf(name), value)
+	}
+}
+
+// allOf returns the encoded conjunction of tests and of a filter, which may be nil.
+func allOf(def *space.Definition, filter *predicate.Predicate, tests []*predicate.Predicate) ([]byte, error) {
+	if filter != nil {
+		tests = append(tests, filter)
 	}
 	all, err := predicate.And(tests...)
 	if err == nil {

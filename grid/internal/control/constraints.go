@@ -234,6 +234,9 @@ func (d *draft) linkSpace(i int, before *State, references []space.Constraint) (
 		private.Space.SetNumber(c, number)
 		c.Verified = holdsAlready(&def, c) || !existed && before.Formed() && def.Source.Number == 0
 	}
+	if level := private.Space.LevelRules(); d.Level < level && before.Formed() && private.Space.HasRules(&def) {
+		return fmt.Sprintf("the rules of space %q need level %d, and the grid is at %d", def.Name, level, d.Level)
+	}
 	if problem := d.constraintsProblem(&def); problem != "" {
 		return problem
 	}

@@ -9,12 +9,13 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// HasConstraintsOf reports whether a reader's space has the constraints, the key fields, the limits and the counters that an
+// HasConstraintsOf reports whether a reader's space has the constraints, the key fields, the limits, the rules and the counters that an
 // alteration of the reader would give it.
 func HasConstraintsOf(have, want *space.Definition) bool {
 	same := func(a, b space.Constraint) bool { return private.Space.SameRule(&a, &b) }
 	return slices.EqualFunc(declaredConstraints(have.Constraints), declaredConstraints(want.Constraints), same) &&
 		private.Space.Counters(&have.Source) == private.Space.Counters(&want.Source) &&
+		private.Space.Rules(&have.Source) == private.Space.Rules(&want.Source) &&
 		have.Source.Limits == want.Source.Limits && (len(private.Space.KeyNames(have)) > 0 || len(want.KeyFields) == 0)
 }
 
@@ -28,6 +29,7 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 			return refuse(CodeInvalid, "space %q does not belong to reader %q", want.Name, c.Name)
 		}
 		next := cloneDefinition(have)
+		private.Space.SetRules(&next.Source, private.Space.Rules(&want.Source))
 		next.Constraints, next.Source.Limits = declaredConstraints(want.Constraints), want.Source.Limits
 		private.Space.SetCounters(&next.Source, private.Space.Counters(&want.Source))
 		if len(private.Space.KeyNames(&next)) == 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -63,7 +64,7 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 		}
 		have[i] = *def
 	}
-	want, lists := source.Constrain(have, f.tables)
+	want, lists := source.Fit(state.Level, have, f.tables)
 	for i := range want {
 		if !decides(db.tables, i) {
 			want[i].Constraints = ownConstraints(&have[i])
@@ -170,9 +171,10 @@ func (m *Manager) checkConstraints(tables []source.Table, described []source.Des
 				have[i].Name, have[i].KeyFields, tables[i].Name, described[i].KeyColumns))
 		}
 	}
-	want, _ := source.Constrain(have, wanted)
+	want, _ := source.Fit(state.Level, have, wanted)
 	for i := range defs {
 		defs[i].Constraints, defs[i].KeyFields = want[i].Constraints, want[i].KeyFields
+		private.Space.SetRules(&defs[i].Source, private.Space.Rules(&want[i].Source))
 		switch own := ownConstraints(&have[i]); {
 		case m.decided(old, defs[i].Name):
 		case !decides(tables, i):

@@ -1,4 +1,5 @@
-// Package pgexpr translates simple conditions of PostgreSQL into the grid's filter language.
+// Package pgexpr translates simple conditions of PostgreSQL into the grid's filter language, and further ones
+// into the rules of package sqlrule: see [Compiler].
 //
 // [Translate] reads what pg_get_expr prints without pretty-printing, with search_path set to pg_catalog, and under
 // pgtable.Settings. That text has every operation in parentheses and every cast spelled out, and it qualifies all

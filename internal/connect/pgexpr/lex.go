@@ -1,6 +1,8 @@
 package pgexpr
 
 import (
+	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -30,6 +32,20 @@ func (t *tokens) accept(token string) bool {
 		t.next()
 	}
 	return found
+}
+
+func (t *tokens) expect(token string) error {
+	if !t.accept(token) {
+		return t.unexpected()
+	}
+	return nil
+}
+
+func (t *tokens) unexpected() error {
+	if t.peek() == "" {
+		return errors.New("it ends too early")
+	}
+	return fmt.Errorf("it uses %.40s", t.peek())
 }
 
 // typeName reads a name such as character varying or public."Mood". It leaves a modifier or brackets.

@@ -75,20 +75,6 @@ type parser struct {
 	depth  int
 }
 
-func (p *parser) unexpected() error {
-	if p.peek() == "" {
-		return errors.New("it ends too early")
-	}
-	return fmt.Errorf("it uses %.40s", p.peek())
-}
-
-func (p *parser) expect(token string) error {
-	if !p.accept(token) {
-		return p.unexpected()
-	}
-	return nil
-}
-
 func (p *parser) condition() (value, error) {
 	v, err := p.operand()
 	if err != nil {

@@ -252,12 +252,16 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 		}
 		t.Cast, t.kind, t.length, t.decimal, t.element = b.Cast, b.kind, b.length, b.decimal, b.element
 		t.limit, t.sql, t.mark, t.form = b.limit, b.sql, b.mark, b.form
+		t.rule, t.indexBytes, t.domain = b.rule, b.indexBytes, true
 	case element != 0:
 		if t.element, err = resolveType(ctx, db, read, element, modifier); err != nil {
 			return nil, err
 		}
 		if t.element.Supported() {
 			t.kind, t.sql = kindArray, listOf(t.element)
+			if t.element.rule != "" && !t.element.domain {
+				t.rule = t.element.rule + "[]"
+			}
 			if t.sql.Comparable() {
 				t.mark = t.element.mark
 			}
@@ -279,6 +283,7 @@ func resolveType(ctx context.Context, db Querier, read []typeRow, oid uint32, mo
 	}
 	if class != 'd' && element == 0 {
 		t.sql, t.mark = sqlTypeOf(&r, t.kind), markOf(&r, t.kind)
+		t.rule, t.indexBytes = ruleOf(&r, t.kind), storedBytes(&r, t.kind)
 	}
 	return t, nil
 }

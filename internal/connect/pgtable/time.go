@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -26,18 +25,8 @@ var (
 	}
 )
 
-// ParseZonedTime reads an ISO 8601 time that states its zone. A blank may replace the T.
-func ParseZonedTime(text []byte) (time.Time, bool) {
-	s := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
-	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		for _, zone := range []string{"Z07:00", "Z07", "Z0700", "Z07:00:00", " Z0700", " Z07:00", " UTC"} {
-			if at, err := time.Parse(clock+zone, s); err == nil {
-				return at, true
-			}
-		}
-	}
-	return time.Time{}, false
-}
+// ParseZonedTime is [sqltype.ParseZonedTime].
+func ParseZonedTime(text []byte) (time.Time, bool) { return sqltype.ParseZonedTime(text) }
 
 func (t *Type) appendTimeText(dst, value []byte) ([]byte, error) {
 	at, _, err := msgp.ReadTime(value)

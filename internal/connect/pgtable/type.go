@@ -77,15 +77,18 @@ type Type struct {
 	// varchar(20) would truncate, whereas the assignment to the column rejects.
 	Cast string
 
-	kind      kind
-	form      verbatimForm
-	sql       sqltype.Type
-	mark      sqltype.Mark // empty if the collation decides
-	decimal   decimal.Type // of a numeric
-	length    int          // of varchar(n), or 0
-	element   *Type        // of an array
-	limit     space.Limit  // without a field
-	delimiter byte         // between values of this type in an array
+	kind       kind
+	form       verbatimForm
+	sql        sqltype.Type
+	mark       sqltype.Mark // empty if the collation decides
+	decimal    decimal.Type // of a numeric
+	length     int          // of varchar(n), or 0
+	element    *Type        // of an array
+	limit      space.Limit  // without a field
+	domain     bool
+	rule       string // see Rule
+	indexBytes int    // see IndexBytes
+	delimiter  byte   // between values of this type in an array
 }
 
 // Supported reports whether the type has a mapping.

@@ -56,6 +56,8 @@ type Constraint struct {
 	On Writes
 	// NullPasses says that an insert or an update satisfies it if one of Fields is null then.
 	NullPasses bool
+	// Refinement is for Fit.
+	Refinement
 }
 
 // Writes is a set of kinds of writes to a table.

@@ -36,6 +36,14 @@ func (c Cast) lowerKey(buffer, v []byte) []byte {
 	return msgp.AppendString(buffer, lower)
 }
 
+// SimpleLower is AsSimpleLower for one letter.
+func SimpleLower(r rune) rune {
+	if hasStableCase(r) {
+		return unicode.ToLower(r)
+	}
+	return r
+}
+
 // hasStableCase reports whether r is in the Latin, Greek, Cyrillic or Armenian blocks, or is the sign for ohm, kelvin or ångström.
 // Unicode still adds letters to other blocks, so replicas that were built with different versions of Go could disagree there.
 func hasStableCase(r rune) bool {

@@ -43,6 +43,31 @@ func ParseTimestamp(text []byte) (time.Time, bool) {
 	return at, err == nil
 }
 
+// ParseZonedTime reads an ISO 8601 time that states its zone. A blank may replace the T.
+func ParseZonedTime(text []byte) (time.Time, bool) {
+	s := strings.Replace(strings.ToUpper(string(text)), " ", "T", 1)
+	for _, clock := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		for _, zone := range []string{"Z07:00", "Z07", "Z0700", "Z07:00:00", " Z0700", " Z07:00", " UTC"} {
+			if at, err := time.Parse(clock+zone, s); err == nil {
+				return at, true
+			}
+		}
+	}
+	return time.Time{}, false
+}
+
+// InMicroseconds returns a time without the digits that the sink does not write, and any other value as it is.
+func InMicroseconds(value []byte) []byte {
+	if msgp.KindOf(value) != msgp.Ext {
+		return value
+	}
+	at, _, err := msgp.ReadTime(value)
+	if err != nil || at.Nanosecond()%int(time.Microsecond) == 0 || at.Equal(Infinity) || at.Equal(NegativeInfinity) {
+		return value
+	}
+	return msgp.AppendTime(nil, at.Truncate(time.Microsecond))
+}
+
 // DateOf returns the date in UTC of a time as a stored value, and whether the time is the start of that date.
 func DateOf(at time.Time) (value []byte, exact bool, err error) {
 	switch at = at.UTC(); {

@@ -2,9 +2,11 @@ package declared
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -13,9 +15,10 @@ import (
 func RenamedConstraint(c *space.Constraint, own, parent func(name string) string) space.Constraint {
 	renamed := *c
 	renamed.Fields, renamed.ParentFields = RenamedNames(c.Fields, own), RenamedNames(c.ParentFields, parent)
-	if before, err := predicate.Parse(c.Condition); err == nil && c.Condition != "" {
+	_, filter, _ := sqlrule.CutUniqueKey(c.Condition, len(c.Fields)) // a key names its fields by position
+	if before, err := predicate.Parse(filter); err == nil && filter != "" {
 		if after, err := private.Predicate.Rename(before, own); err == nil && after != before {
-			renamed.Condition = after.String()
+			renamed.Condition = strings.TrimSuffix(c.Condition, filter) + after.String()
 		}
 	}
 	return renamed

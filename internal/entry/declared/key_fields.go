@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/encoding/compositekey"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
 // A key of several fields has one spelling: that of the fields' values in their declared types. Otherwise two entries
@@ -52,6 +53,9 @@ func keyPart(def *space.Definition, name string, v []byte) ([]byte, error) {
 	v, err := inDeclaredType(def, name, v)
 	if err != nil {
 		return nil, err
+	}
+	if def.Source.Number != 0 { // as the row of a table has it
+		v = sqltype.InMicroseconds(v)
 	}
 	return untypedPart(def, name, v)
 }

@@ -60,7 +60,7 @@ var restrictions = []restriction{
 	{pkg: "grid/space/predicate/...", only: []string{"internal/encoding/msgp", "internal/encoding/decimal", "internal/encoding/sqltype", "internal/sys/friend"}, stdOnly: true},
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
 		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/counter", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
-		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
+		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqlrule", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
 		"internal/sys/friend",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},

@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
+	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -37,6 +38,7 @@ func checkEntries(def *space.Definition, rule *space.Constraint, page []space.En
 	only := *def
 	only.Constraints = []space.Constraint{*rule}
 	private.Space.SetCounters(&only.Source, counter.Set{}) // a row may be beyond a declared bound
+	private.Space.SetRules(&only.Source, sqlrule.Set{})    // and beyond a rule, which is only for writes
 	checks := private.Space.EntryChecks(&only)
 	for i := range page {
 		if err := checks(def.Name, page[i].Key, nil, page[i].Value); err != nil {

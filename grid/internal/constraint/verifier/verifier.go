@@ -111,7 +111,8 @@ func (v *Verifier) verify(ctx context.Context, def *space.Definition, rule *spac
 	if parent, ok := v.Router.State().Space(rule.Parent); err == nil && ok && !parent.Source.ReadOnly {
 		err = v.awaitDefinition(ctx, parent)
 	}
-	if err == nil {
+	// A table answers for the references of its own rows. Under NOT VALID it may have orphans, which no scan would get past.
+	if err == nil && (rule.Kind != space.ForeignKey || def.Source.Number == 0) {
 		err = v.scan(ctx, def.ID, func(page []space.Entry) error { return v.verifyPage(ctx, def, rule, page) })
 	}
 	outcome := &control.VerifyConstraint{Space: def.ID, Number: private.Space.NumberOf(rule)}
