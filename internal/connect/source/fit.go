@@ -32,13 +32,13 @@ type Reference struct {
 	Lacks string
 }
 
-// Fit is Constrain for a grid at a level. It also gives the spaces the Tests of their tables, and lists with each parent the foreign
+// Fit completes ConstrainAt. It gives the spaces the Tests of their tables, and lists with each parent the foreign
 // keys that only the database checks for it. It is pure.
 func Fit(level space.Level, spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
 	if level < private.Space.LevelRules() {
 		tables = withoutRules(tables)
 	}
-	defs, lists := Constrain(spaces, tables)
+	defs, lists := ConstrainAt(level, spaces, tables)
 	stored := make([]func(string) string, len(defs))
 	for i := range defs {
 		fields := declared.AliasedColumns(&spaces[i], tables[i].Columns)
