@@ -17,6 +17,10 @@ func (f Field) mark() sqltype.Mark { return sqltype.Mark(f.Column) }
 
 func (f Field) isColumn() bool { return f.Column != "" }
 
+func (f Field) isCaseless() bool {
+	return f.hasSQLType() && sqltype.Column{SQL: f.sqlType()}.IsCaseless()
+}
+
 // hasColumns reports whether a field of the space is marked as a column: see Field.Column.
 func (d *Definition) hasColumns() bool { return slices.ContainsFunc(d.Fields, Field.isColumn) }
 

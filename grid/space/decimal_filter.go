@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
@@ -20,11 +21,22 @@ func (d *Definition) BindFilter(template, condition []byte) (boundTemplate, boun
 	if !d.converts() {
 		return template, condition, nil
 	}
-	return d.bindFilter(template, condition, predicate.Decode)
+	return d.bindFilter(template, condition, predicate.Decode, d.BindCondition)
 }
 
 // BindCondition is BindFilter for a parsed predicate, whose constants still have all their digits.
 func (d *Definition) BindCondition(p *predicate.Predicate) (*predicate.Predicate, error) {
+	if slices.ContainsFunc(d.Fields, Field.isCaseless) {
+		var err error
+		if p, err = privatePredicate.WithCaseless(p, d.column); err != nil {
+			return nil, d.refuseBinding(err)
+		}
+	}
+	return d.bindInPartition(p)
+}
+
+// bindInPartition is the part of BindCondition that the replicas of every release agree on.
+func (d *Definition) bindInPartition(p *predicate.Predicate) (*predicate.Predicate, error) {
 	bound, err := d.bindColumns(p)
 	if err != nil {
 		return nil, err
@@ -43,7 +55,7 @@ func (d *Definition) refuseBinding(err error) error {
 	return err
 }
 
-func (d *Definition) bindFilter(template, condition []byte, decode decodePredicate) (boundTemplate, boundCondition []byte, err error) {
+func (d *Definition) bindFilter(template, condition []byte, decode decodePredicate, bind func(*predicate.Predicate) (*predicate.Predicate, error)) (boundTemplate, boundCondition []byte, err error) {
 	template, parts, err := d.bindTemplate(template)
 	if err != nil || len(parts) == 0 && len(condition) == 0 {
 		return template, condition, d.refuseBinding(err)
@@ -63,7 +75,7 @@ func (d *Definition) bindFilter(template, condition []byte, decode decodePredica
 			return nil, nil, d.refuseBinding(err)
 		}
 	}
-	if bound, err = d.BindCondition(bound); err != nil || bound == given {
+	if bound, err = bind(bound); err != nil || bound == given {
 		return template, condition, err
 	}
 	return template, bound.Append(nil), nil
@@ -130,10 +142,11 @@ func (d *Definition) templateValue(path string, v []byte) ([]byte, bool) {
 // for its sender, which does not know these types.
 func (p *Partition) boundFilter(sp *entries, template, condition []byte) (boundTemplate, boundCondition []byte) {
 	if sp.converts {
-		if t, c, err := sp.def.bindFilter(template, condition, p.predicates.decode); err == nil {
+		if t, c, err := sp.def.bindFilter(template, condition, p.predicates.decode, sp.def.bindInPartition); err == nil {
 			return t, c
 		}
-		if t, c, err := sp.def.unmarked().bindFilter(template, condition, p.predicates.decode); err == nil {
+		unmarked := sp.def.unmarked()
+		if t, c, err := unmarked.bindFilter(template, condition, p.predicates.decode, unmarked.bindInPartition); err == nil {
 			return t, c
 		}
 	}

@@ -15,16 +15,15 @@ import (
 
 // The kinds of constraints that a space has no word for.
 const (
-	kindPrimaryKey = "primary-key"
-	kindExclusion  = "exclusion"
-	kindIndex      = "index"
-	kindType       = "type"
-	kindDefault    = "default"
-	kindGenerated  = "generated"
-	kindTrigger    = "trigger"
-	kindRule       = "rule"
-	kindPolicy     = "policy"
-	kindPartition  = "partition"
+	kindExclusion = "exclusion"
+	kindIndex     = "index"
+	kindType      = "type"
+	kindDefault   = "default"
+	kindGenerated = "generated"
+	kindTrigger   = "trigger"
+	kindRule      = "rule"
+	kindPolicy    = "policy"
+	kindPartition = "partition"
 )
 
 // constrainedTable is a table with its part of the catalog.

@@ -17,7 +17,7 @@ import (
 
 // An index refuses a row as a duplicate, because one of its expressions fails, or because the entry is too large. The file is pure.
 
-// hashingClasses are the operator classes of other indexes than B-trees that keep only short keys of any value.
+// hashingClasses are the operator classes of GIN that keep only short keys of any value.
 var hashingClasses = []string{"jsonb_ops", "jsonb_path_ops", "gin_trgm_ops"}
 
 // uniques returns the unique indexes and exclusion constraints. Of a table without the setting, it returns those that are referred to.
@@ -34,7 +34,7 @@ func (t *constrainedTable) unique(x *pgtable.IndexFacts) source.Constraint {
 	c := source.Constraint{Name: x.Name, Kind: space.Unique.String(), Fields: t.fieldsOf(x), Unchecked: t.whyNotWhole(), Partial: t.whyPartial(x)}
 	c.NullPasses = !x.NullsEqual && slices.Equal(c.Fields, x.Columns()) && !slices.Contains(x.Columns(), "") && t.staysNull(c.Fields)
 	if x.Primary {
-		c.Kind = kindPrimaryKey
+		c.Kind = source.KindPrimaryKey
 	}
 	switch {
 	case x.Exclusion:
@@ -97,24 +97,37 @@ func (t *constrainedTable) addUniqueRule(c *source.Constraint, x *pgtable.IndexF
 			c.Partial = awaited + ", if a write leaves it out"
 		}
 	}
-	if x.Predicate != "" {
-		condition, err := pgexpr.Translate(x.Predicate, t.filterOperand)
-		switch {
-		case err != nil:
-			return "its condition cannot be evaluated: " + err.Error()
-		case condition.Computes:
-			return "its condition cannot be evaluated: it may overflow"
-		}
-		rule.Condition = condition.Text
+	filter, test, why := t.uniqueCondition(&compiler, x.Predicate)
+	if rule.Condition = filter; why != "" {
+		return "its condition cannot be evaluated: " + why
 	}
-	if !plain {
-		rule.Condition, c.NeedsRules = sqlrule.UniqueCondition(parts, rule.Condition), true
+	if !plain || test != "" {
+		rule.Condition, c.NeedsRules = sqlrule.UniqueCondition(parts, test, filter), true
 		if key, _, err := sqlrule.CutUniqueKey(rule.Condition, len(parts)); err != nil || key == nil || len(rule.Fields) != len(parts) {
 			return "it is on an expression other than lower or coalesce of a column"
 		}
 	}
 	c.Rule = rule
 	return ""
+}
+
+// uniqueCondition translates the condition of a partial index to a filter, or else to an expression on the fields that the compiler has.
+func (t *constrainedTable) uniqueCondition(compiler *pgexpr.Compiler, predicate string) (filter, test, why string) {
+	if predicate == "" {
+		return "", "", ""
+	}
+	condition, err := pgexpr.Translate(predicate, t.filterOperand)
+	if err == nil && !condition.Computes {
+		return condition.Text, "", ""
+	}
+	compared := len(compiler.Fields)
+	switch term, failure := compiler.Compile(predicate); {
+	case failure == nil && !term.Fails && len(compiler.Fields) == compared && t.whyNotKnown(compiler.Fields) == "":
+		return "", term.Text, ""
+	case err != nil:
+		return "", "", err.Error()
+	}
+	return "", "", "it may overflow"
 }
 
 // uniquePart returns the expression by which an index compares its i-th part.
@@ -206,7 +219,7 @@ type indexEntry struct {
 
 func (e *indexEntry) read(t *constrainedTable, x *pgtable.IndexFacts) error {
 	for i, name := range x.Parts {
-		hashes := x.Method == "hash" || i < len(x.Classes) && slices.Contains(hashingClasses, x.Classes[i])
+		hashes := x.Method == "hash" || x.Method == "gin" && slices.Contains(hashingClasses, x.Classes[i])
 		var err error
 		switch {
 		case name == "":

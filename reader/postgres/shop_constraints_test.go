@@ -146,7 +146,7 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 		CONSTRAINT updated FOREIGN KEY (a) REFERENCES p (a) ON UPDATE CASCADE, CONSTRAINT by_key FOREIGN KEY (a) REFERENCES p ON UPDATE CASCADE,
 		CONSTRAINT reset FOREIGN KEY (a) REFERENCES p ON DELETE SET DEFAULT, CONSTRAINT half FOREIGN KEY (a, b) REFERENCES p (a, b) ON DELETE SET NULL (b));
 	ALTER TABLE c ADD CONSTRAINT later FOREIGN KEY (b) REFERENCES p NOT VALID, ADD CONSTRAINT soon CHECK (a > 0) NOT VALID;
-	CREATE TABLE fired (id int PRIMARY KEY, a int UNIQUE CHECK (a > 0)); CREATE TRIGGER first BEFORE UPDATE ON fired FOR EACH ROW EXECUTE FUNCTION keep();
+	CREATE TABLE fired (id int PRIMARY KEY, a int UNIQUE CHECK (a > 0)); CREATE TRIGGER first BEFORE INSERT ON fired FOR EACH ROW EXECUTE FUNCTION keep();
 	CREATE TABLE part (id int PRIMARY KEY, a int UNIQUE CHECK (a > 0)); ALTER TABLE c ADD CONSTRAINT to_part FOREIGN KEY (a) REFERENCES part;
 	CREATE TABLE leased (id int PRIMARY KEY, a int UNIQUE);
 	CREATE TABLE wide (id int PRIMARY KEY, a text NOT NULL`+many.String()+`)`)
@@ -160,11 +160,11 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 	for name, reason := range map[string]string{
 		"p_pkey": "", "p_a_b_key": "", "by_key": "", "is_small": "", "p_x_not_null": "", "part_a_check": "", "long00": "", "wide_a_not_null": "",
 		"p_name_key": "its collation", "p_word_check": "it depends on the collation", "p_amount_key": "equal values of column amount",
-		"p_token_key": "the database computes column token", "p_twice_check": "the database computes column twice", "apart": "the grid has no such",
-		"lower_word": "it is on an expression", "even": "its condition cannot be evaluated", "outside": "it belongs to table other",
+		"p_token_key": "", "p_twice_check": "the database computes column twice", "apart": "the grid has no such",
+		"lower_word": "it uses lower with a collation", "even": "its condition cannot be evaluated", "outside": "it belongs to table other",
 		"to_other": "table other is not in this reader", "whole": "it is MATCH FULL", "updated": "it has an action ON UPDATE", "reset": "it is ON DELETE SET DEFAULT",
-		"half": "it sets only some", "later": "it is NOT VALID", "soon": "it is NOT VALID", "long39": "",
-		"fired_a_key": "table fired has the BEFORE trigger first", "fired_a_check": "table fired has the BEFORE trigger first",
+		"half": "it sets only some", "later": "", "soon": "", "long39": "",
+		"fired_a_key": "table fired has the BEFORE trigger first", "fired_a_check": "table fired has the BEFORE trigger first", "first": "its function may do more",
 	} {
 		s.mentions(list, fmt.Sprintf("%s %t %s", name, reason == "", reason))
 		s.mentions(plan, strings.TrimSuffix("  "+name+": "+reason, ": ")+map[bool]string{true: "\n"}[reason == ""])

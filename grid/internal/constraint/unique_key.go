@@ -18,7 +18,7 @@ const maxPattern = 256
 
 // uniqueCondition is the parsed condition of a unique constraint. Either part may be nil.
 type uniqueCondition struct {
-	key    sqlrule.UniqueKey
+	key    *sqlrule.UniqueKey
 	filter *predicate.Predicate
 }
 
@@ -41,11 +41,11 @@ func uniqueConditionOf(def *space.Definition, u *space.Constraint) uniqueConditi
 // comparedValues returns what a unique constraint compares of an entry. It is nil if the entry collides with none.
 func comparedValues(def *space.Definition, u *space.Constraint, fields []byte) [][]byte {
 	c := uniqueConditionOf(def, u)
-	if fields == nil || c.filter != nil && !c.filter.Match(fields) {
+	if fields == nil || c.filter != nil && !c.filter.Match(fields) || c.key != nil && !c.key.Applies(u.Fields, fields) {
 		return nil
 	}
 	values, _ := valuesOf(fields, u.Fields)
-	for i := range c.key {
+	for i := 0; c.key != nil && i < len(values); i++ {
 		values[i] = c.key.Compared(i, values[i])
 	}
 	if !u.NullsEqual && slices.ContainsFunc(values, func(v []byte) bool { return msgp.KindOf(v) == msgp.Nil }) {

@@ -30,3 +30,7 @@ func (privateAPI) WithSQLTypes(p *Predicate, typeOf func(path string) string) (*
 func (privateAPI) CastBound(p *Predicate, path string, cast sqltype.Cast) (Bound, bool) {
 	return p.castBound(path, cast)
 }
+
+func (privateAPI) WithCaseless(p *Predicate, columnOf func(path string) sqltype.Column) (*Predicate, error) {
+	return p.withCaseless(columnOf)
+}

@@ -206,8 +206,8 @@ func (t *Type) AppendText(dst, value []byte) ([]byte, error) {
 		if msgp.KindOf(value) == msgp.Array {
 			return t.appendArrayText(dst, value)
 		}
-	case kindText, kindPadded:
-		if msgp.KindOf(value) == msgp.Int {
+	case kindText, kindPadded, kindOther:
+		if msgp.KindOf(value) == msgp.Int && (t.kind != kindOther || t.rule == "text") { // as a citext is
 			return appendNumberText(dst, value)
 		}
 	}

@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
+
+// KindPrimaryKey is the Kind of a table's primary key.
+const KindPrimaryKey = "primary-key"
 
 // Refinement is the part of a Constraint that only Fit looks at. Its names are those of columns.
 type Refinement struct {
@@ -43,6 +47,7 @@ func Fit(level space.Level, spaces []space.Definition, tables []TableConstraints
 	for i := range defs {
 		fields := declared.AliasedColumns(&spaces[i], tables[i].Columns)
 		stored[i] = func(column string) string { return cmp.Or(fields[column], column) }
+		markUndeclared(&defs[i], lists[i], stored[i])
 		addTests(&defs[i], lists[i], stored[i], tables[i].DefaultsBytes)
 	}
 	for i := range lists {
@@ -74,6 +79,31 @@ func withoutRules(tables []TableConstraints) []TableConstraints {
 		}
 	}
 	return tables
+}
+
+// respelled matches the types whose values have several spellings, unless a space declares the type and so converts them.
+var respelled = regexp.MustCompile(`^(uuid|date|time|char\(\d+\)|timestamp(tz)?\([0-5]\))$`)
+
+// markUndeclared marks the constraints that compare such a field in a space that is older than SQL types.
+func markUndeclared(def *space.Definition, list []Constraint, stored func(string) string) {
+	for i := range list {
+		for _, r := range list[i].Tests {
+			if r.Kind != sqlrule.Value || !respelled.MatchString(r.Text) {
+				continue
+			}
+			field := stored(r.Fields[0])
+			if !slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == field && f.SQL == "" }) {
+				continue
+			}
+			for j := range list {
+				c := &list[j]
+				compares := c.Rule != nil && c.Rule.Kind <= space.Check || c.Kind == space.Check.String() || c.Kind == KindPrimaryKey && len(c.Tests) == 0
+				if compares && slices.Contains(c.Fields, field) {
+					c.Partial = cmp.Or(c.Partial, fmt.Sprintf("the space does not declare the type of field %s", field))
+				}
+			}
+		}
+	}
 }
 
 // addTests replaces the rules of a definition. It marks the constraints in list whose tests it cannot take.

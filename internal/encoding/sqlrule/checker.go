@@ -61,8 +61,9 @@ func compile(list []Rule) (*Checker, error) {
 // or is nil.
 func (c *Checker) Violation(key, before, fields []byte) *Violation {
 	if c.key != nil {
-		var err error
-		if fields, err = c.key.withKey(key, fields); err != nil {
+		if complete, err := c.key.withKey(key, fields); err == nil {
+			fields = complete
+		} else if before == nil {
 			return &Violation{Key, c.key.name, "has a key that no row can have: " + err.Error()}
 		}
 	}
@@ -75,7 +76,10 @@ func (c *Checker) Violation(key, before, fields []byte) *Violation {
 	}
 	for i := range c.expressions {
 		x := &c.expressions[i]
-		if problem := x.problem(fields); problem != "" && (x.Kind == Check || !unchanged(before, fields, x.Fields...)) {
+		if x.Kind == Index && unchanged(before, fields, x.Fields...) {
+			continue
+		}
+		if problem := x.problem(fields); problem != "" {
 			return &Violation{x.Kind, x.Name, problem}
 		}
 	}

@@ -58,7 +58,7 @@ func (p *parser) node(depth int) (*node, error) {
 		p.rest = p.rest[len(quoted):]
 		return &node{constant: text}, err
 	}
-	end := strings.IndexAny(p.rest+")", "(,)")
+	end := strings.IndexAny(p.rest+")", "(,);")
 	word := p.rest[:end]
 	p.rest = p.rest[end:]
 	digits, isField := strings.CutPrefix(word, "$")

@@ -8,7 +8,7 @@ import (
 // Kind says what a [Rule] demands.
 type Kind uint8
 
-// The kinds. Their numbers are stored. A Value and an Index rule pass a write that leaves their fields as they are,
+// The kinds. Their numbers are stored. All but a Check pass a write that leaves their fields or its key as they are,
 // because the table holds those already.
 const (
 	Value Kind = iota + 1 // the one field is of the type in Text
