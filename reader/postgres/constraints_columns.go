@@ -31,6 +31,9 @@ const (
 	microseconds = 6
 )
 
+// shortTypes take at most 8 bytes of a row.
+var shortTypes = []string{"boolean", "smallint", "integer", "bigint", "real", "double precision", "date", typeTimestamp, typeTimestamptz}
+
 var (
 	// These match defaults that neither fail nor are null. No other row has the value of the first.
 	randomDefault   = regexp.MustCompile(`^(?:gen_random_uuid|uuidv4|uuidv7|(?:\w+\.)?(?:gen_random_uuid|uuid_generate_v4|uuid_generate_v1|uuid_generate_v1mc))\(\)$`)
@@ -105,6 +108,21 @@ func (t *constrainedTable) valueConstraints() (list []source.Constraint) {
 		list = append(list, known)
 	}
 	return list
+}
+
+// rowSize returns a constraint for a table whose rows may exceed a page, although the server moves long values out of them.
+func (t *constrainedTable) rowSize() []source.Constraint {
+	const pageBytes, headerBytes, numberBytes, pointerBytes = 8160, 24, 8, 24
+	size := headerBytes + (len(t.columns)+63)/64*8 // with the map of nulls
+	for _, c := range t.columns {
+		if size += numberBytes; !c.Enum && !slices.Contains(shortTypes, c.Type) {
+			size += pointerBytes - numberBytes
+		}
+	}
+	if size <= pageBytes {
+		return nil
+	}
+	return []source.Constraint{{Name: t.Space + "_row_size", Kind: kindSize, Unchecked: "it has so many columns that a row may not fit into a page"}}
 }
 
 // surelyDefaults reports whether a column has a default that gives it a value.

@@ -22,6 +22,7 @@ const (
 	kindGenerated = "generated"
 	kindTrigger   = "trigger"
 	kindRule      = "rule"
+	kindSize      = "size"
 	kindPolicy    = "policy"
 	kindPartition = "partition"
 )
@@ -108,7 +109,7 @@ func (t *constrainedTable) list(c *pgtable.Constraints) []source.Constraint {
 		return list
 	}
 	list = slices.Concat(list, t.checks(where(c.Checks, func(x *pgtable.CheckFacts) bool { return x.Table == oid })), t.columnConstraints(),
-		t.valueConstraints(), t.indexEntries(), t.partitions(where(c.Partitions, func(x *pgtable.PartitionFacts) bool { return x.Table == oid })), t.effects)
+		t.valueConstraints(), t.rowSize(), t.indexEntries(), t.partitions(where(c.Partitions, func(x *pgtable.PartitionFacts) bool { return x.Table == oid })), t.effects)
 	for _, x := range where(c.Local, func(x *pgtable.LocalFacts) bool { return x.Table == oid }) {
 		local := source.Constraint{Name: x.Name, Kind: kindPartition, Unchecked: fmt.Sprintf("it concerns only table %s", x.Partition)}
 		if x.Referenced {

@@ -118,7 +118,7 @@ var comparedColumns = []comparedColumn{
 	{typ: "numeric[]", rows: "'{1.50}'; '{2}'", spellings: "[1.5]", refuses: refusesAll},
 	{typ: "interval", rows: "'1 day'; '24 hours'; '2 hours'", spellings: "'P1D'", refuses: refusesAll},
 	{typ: "time with time zone", rows: "'09:00+01'; '08:30+00'", spellings: "'9:00+01'", refuses: refusesAll},
-	{typ: "citext", rows: "'Ann'; 'ann'; 'É'", spellings: "'ann'", refuses: refusesAll, conditions: "@ ilike 'a%'; @ ilike 'é'", refused: "@ like 'a%'; @ like '%N'"},
+	{typ: "citext", rows: "'Ann'; 'ann'; 'É'", spellings: "'ann'; 'A_n'; 'é'", refuses: refusesOrder + " distinct", conditions: "@ in ('ANN', 'É'); @ ilike 'a%'; @ ilike 'é'", refused: "@ like 'a%'; @ like '%N'"},
 	{typ: "inet", rows: "'10.0.0.1'; '9.0.0.1'", spellings: "'10.0.0.1/32'", refuses: refusesAll},
 	{typ: "macaddr", rows: "'08:00:2b:01:02:03'", spellings: "'08002B010203'", refuses: refusesAll},
 	{typ: "bit varying", rows: "'101'; '11'", spellings: "'x5'", refuses: refusesAll},

@@ -350,8 +350,8 @@ func TestRejectionDropsItsJobAndLeavesATrace(t *testing.T) {
 // A repeat of a plain write with an Idempotency-Key is refused too, also if a constraint makes a transaction of it.
 func TestRepeatOfARejectedWriteOverHTTP(t *testing.T) {
 	t.Parallel()
-	s := newShop(t, `CREATE TABLE plain (id int PRIMARY KEY, n int CHECK (abs(n) < 10));
-		CREATE TABLE checked (id int PRIMARY KEY, n int UNIQUE CHECK (abs(n) < 10))`)
+	s := newShop(t, `CREATE TABLE plain (id int PRIMARY KEY, n int CHECK (n ^ 2 < 100));
+		CREATE TABLE checked (id int PRIMARY KEY, n int UNIQUE CHECK (n ^ 2 < 100))`)
 	s.read("{table: plain, owner: shared}, {table: checked, owner: shared, constraints: true}")
 	send := func(want map[string]int) {
 		for _, table := range []string{"plain", "checked"} {

@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/reader/postgres"
 )
 
@@ -313,8 +314,9 @@ func TestAllThatTheDatabaseMayRefuseIsListed(t *testing.T) {
 		CREATE TABLE outside (typed int CONSTRAINT from_outside REFERENCES typed ON DELETE CASCADE);
 		CREATE TABLE split (id int PRIMARY KEY, n int) PARTITION BY HASH (id); CREATE TABLE split0 PARTITION OF split FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 		ALTER TABLE split0 ADD CONSTRAINT own CHECK (n > 0); CREATE UNIQUE INDEX own_n ON split0 (n);
-		CREATE TABLE whole (id int PRIMARY KEY) PARTITION BY HASH (id); CREATE TABLE whole0 PARTITION OF whole FOR VALUES WITH (MODULUS 1, REMAINDER 0);
-		CREATE TABLE guarded (id int PRIMARY KEY); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
+		CREATE TABLE whole (id int PRIMARY KEY, a text) PARTITION BY HASH (id); CREATE TABLE whole0 PARTITION OF whole FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+		DO $$ BEGIN EXECUTE (SELECT format('CREATE TABLE broad (id int PRIMARY KEY, %s)', string_agg(format('c%s text', i), ', ')) FROM generate_series(1, 337) i); END $$;
+		CREATE TABLE guarded (id int PRIMARY KEY, a text); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
 		DO $$ BEGIN EXECUTE format('CREATE ROLE %I LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO %1$I', current_database()); END $$`)
 	s.connectTo(strings.Replace(s.dsn, "user=postgres", "user="+s.sql("SELECT current_database()"), 1))
 	const insert, update, remove = source.Inserts, source.Updates, source.Deletes
@@ -328,15 +330,15 @@ func TestAllThatTheDatabaseMayRefuseIsListed(t *testing.T) {
 		fmt.Sprint("fired trigger audit [] ", insert|remove, " false"), fmt.Sprint("fired rule tell [] ", remove, " false"),
 		fmt.Sprint("fired referenced to_fired [n] ", update|remove, " false"),
 		"early unique early_n_key [n] 0 true", "early foreign-key to_fired [fired] 0 true", fmt.Sprint("early trigger first [] ", insert, " false"),
-		"split partition split_partition [id] 0 false", "split partition own [] 0 false", "split unique own_n [n] 0 true",
+		"split partition split_partition [id] 0 false", "split partition own [] 0 false", "split unique own_n [n] 0 true", "broad size broad_row_size [] 0 false",
 		fmt.Sprint("guarded policy guarded_row_security [] ", insert|update|remove, " false"),
 	}
-	names := []string{"typed", "fired", "early", "split", "whole", "guarded"}
+	names := []string{"typed", "fired", "early", "split", "whole", "guarded", "broad"}
 	listed := func(level space.Level) (lines []string) {
 		defs, lists := postgres.FitTables(t, s.from(), names, level)
 		for i := range lists {
-			if defs[i].Level() > level {
-				t.Errorf("at level %d, space %s needs level %d", level, names[i], defs[i].Level())
+			if level < space.NewestLevel && private.Space.HasRules(&defs[i]) {
+				t.Errorf("at level %d, space %s has rules", level, names[i])
 			}
 			for _, c := range lists[i] {
 				if c.Unchecked != "" || c.Partial != "" {
@@ -349,5 +351,5 @@ func TestAllThatTheDatabaseMayRefuseIsListed(t *testing.T) {
 	if got := listed(space.NewestLevel); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(slices.Sorted(slices.Values(want)), "\n"))
 	}
-	s.mentions(strings.Join(listed(space.LevelColumns), "\n"), "whole type whole_types [id]")
+	s.mentions(strings.Join(listed(space.LevelColumns), "\n"), "whole type whole_types [id a]")
 }
