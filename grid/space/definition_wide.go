@@ -73,8 +73,11 @@ func (d *Definition) validateAt(level Level) error {
 // defaults, and if necessary without more. Partitions still check all of those, and refuse a write that needs a client's check.
 func (d *Definition) narrowed() Definition {
 	n := *d
+	n.Source.rules = Source{}.rules // which that client would ignore
+	if !n.isWide() {
+		return n
+	}
 	n.Constraints, n.Source.Limits, n.Source.columns = nil, Limits{}, columnrule.Table{}
-	n.Source.rules = Source{}.rules
 	if len(n.Fields) > MaxFields {
 		n.Fields = nil
 	}
