@@ -1,6 +1,7 @@
 package sqlrule
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 
@@ -122,7 +123,7 @@ func (k *UniqueKey) Compared(i int, v []byte) []byte {
 // Candidates takes a result of Compared. maxPattern limits the bytes of a pattern.
 func (k *UniqueKey) Candidates(i int, compared []byte, maxPattern int) Candidates {
 	part := &k.parts[i]
-	c := Candidates{Value: compared, OrNull: string(compared) == string(part.fallback)}
+	c := Candidates{Value: compared, OrNull: bytes.Equal(compared, part.fallback)}
 	if text, _, err := msgp.ReadString(compared); err == nil && part.folding != nil {
 		c.Pattern = part.folding.pattern(string(text), maxPattern)
 	}
