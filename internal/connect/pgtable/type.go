@@ -77,15 +77,18 @@ type Type struct {
 	// varchar(20) would truncate, whereas the assignment to the column rejects.
 	Cast string
 
-	kind      kind
-	form      verbatimForm
-	sql       sqltype.Type
-	mark      sqltype.Mark // empty if the collation decides
-	decimal   decimal.Type // of a numeric
-	length    int          // of varchar(n), or 0
-	element   *Type        // of an array
-	limit     space.Limit  // without a field
-	delimiter byte         // between values of this type in an array
+	kind       kind
+	form       verbatimForm
+	sql        sqltype.Type
+	mark       sqltype.Mark // empty if the collation decides
+	decimal    decimal.Type // of a numeric
+	length     int          // of varchar(n), or 0
+	element    *Type        // of an array
+	limit      space.Limit  // without a field
+	domain     bool
+	rule       string // see Rule
+	indexBytes int    // see IndexBytes
+	delimiter  byte   // between values of this type in an array
 }
 
 // Supported reports whether the type has a mapping.
@@ -203,8 +206,8 @@ func (t *Type) AppendText(dst, value []byte) ([]byte, error) {
 		if msgp.KindOf(value) == msgp.Array {
 			return t.appendArrayText(dst, value)
 		}
-	case kindText, kindPadded:
-		if msgp.KindOf(value) == msgp.Int {
+	case kindText, kindPadded, kindOther:
+		if msgp.KindOf(value) == msgp.Int && (t.kind != kindOther || t.rule == "text") { // as a citext is
 			return appendNumberText(dst, value)
 		}
 	}
