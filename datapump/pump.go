@@ -118,6 +118,8 @@ type Watermark struct {
 // Pump feeds one sink with all partitions that were added to it. Its goroutines, one
 // that feeds and one that watches, start with Open and end with Close. All methods may be called concurrently.
 type Pump struct {
+	friendAccess
+
 	cfg     Config
 	cancel  context.CancelFunc
 	done    chan struct{}  // closed when the loop has ended
@@ -141,10 +143,11 @@ type Pump struct {
 		closed bool
 		// waiters counts the calls that wait for the sink, and flushed says that Flush has been called since the last
 		// round of an ordered stream.
-		waiters int
-		flushed bool
-		stats   Stats
-		alarms  alarms
+		waiters  int
+		flushed  bool
+		barriers barrierCounts
+		stats    Stats
+		alarms   alarms
 		// meanBytes is the recent mean size of a change.
 		meanBytes int
 		// progress is closed and replaced whenever something has moved.

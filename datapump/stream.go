@@ -69,6 +69,7 @@ type stream struct {
 	waiting time.Time
 	// refence and resync name the partitions whose leaders must do that, after a batch has failed.
 	refence, resync map[space.PartitionID]bool
+	goal            barrierGoal
 }
 
 // stepStream runs one round if this member is the host. It returns how long the next one may wait: 0 until the next
@@ -124,6 +125,7 @@ func (p *Pump) leaveStream() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.recoveredLocked()
+		p.movedLocked() // barriers fail now
 	}
 }
 
@@ -141,6 +143,7 @@ func (p *Pump) mergeRound(ctx context.Context, write bool) (moved bool, err erro
 		q.Cursors[i].Refence, q.Cursors[i].Resync = s.refence[space.PartitionID(i)], s.resync[space.PartitionID(i)]
 	}
 	s.refence, s.resync = nil, nil
+	barriers := p.barriersAsked()
 	reply, err := p.cfg.Ordering.Leaders.Collect(ctx, q)
 	if err == nil {
 		if id, missing := s.merger.Missing(reply); missing {
@@ -150,14 +153,20 @@ func (p *Pump) mergeRound(ctx context.Context, write bool) (moved bool, err erro
 	if p.awaitPartitions(err) {
 		return false, nil
 	}
+	if s.goal.asked == 0 {
+		s.goal = barrierGoal{barriers, reply.Stamp}
+	}
 	if moved, s.untold = s.merger.Add(reply), false; !write {
 		return true, nil
 	}
 	sections := s.merger.Release(s.size)
 	if len(sections) == 0 {
-		return moved, nil
+		return p.passBarriers() || moved, nil
 	}
-	return true, p.writeOrdered(ctx, sections)
+	if err = p.writeOrdered(ctx, sections); err == nil {
+		p.passBarriers()
+	}
+	return true, err
 }
 
 // syncStream gives the merger the sink's standings, unless it has them.

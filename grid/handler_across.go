@@ -122,6 +122,8 @@ type acrossCall struct {
 	keep      time.Duration
 	// onFollower says that this member does not lead, and rerun that the handler has run twice here.
 	onFollower, rerun bool
+	// waits says that the last run has needed the database's verdict, which no other route can get.
+	waits bool
 	// answer gets the result of the transaction, and before that the error of a run that is abandoned.
 	answer    chan error
 	abandoned atomic.Bool
@@ -156,6 +158,9 @@ func (x *acrossCall) run(s *gridSource) error {
 	defer x.countRoute(tx)
 	var err error
 	x.record.Response, err = x.handler.executeTraced(s, x.trace, x.abandon)
+	if x.waits = tx.verdict != nil; err == nil && tx.broken == nil && tx.conflict == nil {
+		err = s.awaitVerdict() // here, so that a refusal is recorded
+	}
 	switch {
 	case tx.broken != nil:
 		return tx.broken
@@ -208,7 +213,7 @@ func (x *acrossCall) countRoute(tx *Tx) {
 	}
 	table := x.handler.g.unguarded.State().Table
 	home := table[x.call.Partition]
-	x.handler.route.group.count(slices.ContainsFunc(tx.order, func(e *txEntry) bool { return table[e.partition] != home }) ||
+	x.handler.route.group.count(x.waits || slices.ContainsFunc(tx.order, func(e *txEntry) bool { return table[e.partition] != home }) ||
 		slices.ContainsFunc(tx.queries, func(q txQuery) bool { return table[q.partition] != home }))
 }
 
@@ -249,7 +254,7 @@ func (x *acrossCall) abandon(err error) {
 // dropWrites turns a transaction into one that has only read.
 func (tx *Tx) dropWrites() {
 	tx.messages, tx.imported = txMessages{}, slices.DeleteFunc(tx.imported, opWrites)
-	tx.overwritten = nil
+	tx.overwritten, tx.verdict = nil, nil
 	for _, x := range tx.order {
 		if x.acks() {
 			x.token, x.looked = Token{}, false

@@ -68,7 +68,7 @@ func (h writeHandler) run(tx *Tx, c *space.Command) (reply space.Reply, failed i
 			reply.Results[i] = checked.Refused(refused)
 		}
 	}
-	if err := tx.CheckConstraints(); err != nil {
+	if err := checkWrites(tx); err != nil {
 		return reply, blamed(c.Ops, err), err
 	}
 	for i := range c.Ops {
@@ -78,6 +78,17 @@ func (h writeHandler) run(tx *Tx, c *space.Command) (reply space.Reply, failed i
 		}
 	}
 	return reply, -1, nil
+}
+
+// checkWrites does in advance what precedes a commit, so that a refusal by a constraint or by the database becomes a reply.
+func checkWrites(tx *Tx) error {
+	if err := tx.CheckConstraints(); err != nil {
+		return err
+	}
+	if err := tx.requireVerdict(); err != nil || tx.verdict == nil {
+		return err
+	}
+	return tx.source.asGrid().awaitVerdict()
 }
 
 // withoutOtherKeys returns an error that quotes no key of the transaction but those of its caller's operations.

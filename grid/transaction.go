@@ -66,6 +66,9 @@ type Tx struct {
 	writes   uint32 // calls that have written or removed an entry
 	// awaited says that WriteAfterStored has been called.
 	awaited bool
+	// asksVerdict says that WaitForDatabase has been called. verdict is nil unless the run waits for the database.
+	asksVerdict bool
+	verdict     *txVerdict
 	// overwritten has the writes that later ones have replaced, in order.
 	overwritten []txWrite
 	// messages are published after the commit.
@@ -110,6 +113,7 @@ type txEntry struct {
 	// held, at first the stored ones, and mark tells the partition so: see Tx.CheckConstraints.
 	def     *space.Definition
 	checked []byte
+	before  []byte // the stored fields
 	mark    uint64
 
 	dropped bool // it was written, and the write was taken back: entry is not the stored one
@@ -138,7 +142,7 @@ func (x *txEntry) found(e *space.Entry, present bool) {
 	x.looked, x.stored, x.version = true, present, e.Version
 	x.storedStructure = present && e.Kind.IsStructure()
 	if present && e.Kind == Fields {
-		x.checked = e.Value
+		x.checked, x.before = e.Value, e.Value
 	}
 	if present && !x.written {
 		x.entry, x.present = entryOf(*e), true
@@ -188,7 +192,8 @@ type txQuery struct {
 //   - ErrConflict, ErrLocked or another error that tells what blocked the transaction when it timed
 //     out.
 //   - ErrTooLarge, if it exceeds a limit such as [MaxTransactionKeys].
-//   - [ErrDuplicate] or [ErrForeignKey], if its writes break a constraint.
+//   - [ErrDuplicate] or [ErrForeignKey], if its writes break a constraint, and any [*ConstraintError] or
+//     ErrUnavailable if it waits for the database: see [Tx.WaitForDatabase].
 //   - An *[UnknownTransactionError].
 //
 // On a member, f reads that member's replicas, which may be stale like any other read that the commit

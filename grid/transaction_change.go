@@ -100,7 +100,7 @@ func (tx *Tx) Ack(c *Claim) error {
 		return err
 	}
 	if x.checked == nil && c.Entry.Kind == Fields {
-		x.checked = c.Entry.Value
+		x.checked, x.before = c.Entry.Value, c.Entry.Value
 	}
 	if x.checked == nil && private.Space.NeedsTransaction(x.def, &space.Op{Code: space.OpAck}) {
 		return &space.Error{Code: space.CodeInvalid, Detail: "a claim without its entry, to which others may refer", Hint: "give the claim as it was granted"}

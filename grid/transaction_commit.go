@@ -65,6 +65,9 @@ func (s *gridSource) parts(writes bool) (parts map[space.PartitionID]*cluster.Tx
 			}
 		}
 	}
+	if v := s.tx.verdict; writes && v != nil {
+		add(v.approval.Fence.Partition, v.approval.Fence.Check())
+	}
 	ops := make([]space.Op, 0, 2)
 	placed := s.tx.completePlaces()
 	for _, x := range s.tx.order {

@@ -28,7 +28,7 @@ func (tx *Tx) CheckConstraints() error {
 	}
 	for _, x := range tx.order {
 		if x.def != nil && x.def.Shape == space.ShapeFields && (x.written || x.acks()) {
-			x.checked, x.mark = x.left(), private.Space.ConstraintNumber(x.def)
+			x.checked, x.mark = x.left(), private.Space.WriteMark(x.def)
 		}
 	}
 	return nil
@@ -68,22 +68,19 @@ func (tx *Tx) thenCheck(err error) error {
 	if err := tx.sealJobs(); err != nil {
 		return err
 	}
-	return tx.CheckConstraints()
+	if err := tx.CheckConstraints(); err != nil {
+		return err
+	}
+	return tx.requireVerdict()
 }
 
 // constrainedChanges returns the writes to spaces with constraints that span entries. It reads what those have replaced.
-func (tx *Tx) constrainedChanges() (changes []constraint.Change, err error) {
+func (tx *Tx) constrainedChanges() (changes []constraint.Change, _ error) {
 	for _, x := range tx.order {
 		if x.def == nil || !x.written && !x.acks() || !spansEntries(x.def) {
 			continue
 		}
-		if x.incomplete != nil {
-			err = tx.completeOwnWrite(x)
-		}
-		if err == nil && !x.looked {
-			err = tx.source.fetch(x, false)
-		}
-		if err != nil {
+		if err := tx.readReplaced(x); err != nil {
 			return nil, err
 		}
 		after := x.left()
@@ -92,6 +89,17 @@ func (tx *Tx) constrainedChanges() (changes []constraint.Change, err error) {
 		})
 	}
 	return changes, nil
+}
+
+// readReplaced reads the stored entry for a write that was buffered without it.
+func (tx *Tx) readReplaced(x *txEntry) (err error) {
+	if x.incomplete != nil {
+		err = tx.completeOwnWrite(x)
+	}
+	if err == nil && !x.looked {
+		err = tx.source.fetch(x, false)
+	}
+	return err
 }
 
 func spansEntries(def *space.Definition) bool {

@@ -35,6 +35,8 @@ type gridSource struct {
 	writer bool
 	// needsGuards means that an earlier run could not commit in one phase, so its searches must visit each partition.
 	needsGuards bool
+	// inTransact means that the retry loop of Transact commits the run, so that it can wait for the database.
+	inTransact bool
 	// validated means that the run came as far as the validation of its reads.
 	validated bool
 }

@@ -33,7 +33,7 @@ func (q queuedTx) Alone() bool {
 	tx := q.tx
 	// A batch has no room for a port's transaction that is larger than others may be.
 	large := len(tx.order) > txqueue.MaxMemberKeys || tx.bytes > MaxTransactionBytes
-	return large || len(tx.queries)+len(tx.imported) > 0 || slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.acks() || x.job != nil })
+	return large || tx.verdict != nil || len(tx.queries)+len(tx.imported) > 0 || slices.ContainsFunc(tx.order, func(x *txEntry) bool { return x.acks() || x.job != nil })
 }
 
 func (k txnKey) inQueue() txqueue.Key { return txqueue.Key{Space: k.space, Key: k.key} }

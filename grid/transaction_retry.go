@@ -34,14 +34,14 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 	version, confirmed := g.unguarded.State().Version, g.remote == nil
 	s := &gridSource{g: g, queue: g.keyQueues.Begin(ctx, g.router), unversioned: options.Unversioned, port: options.Txn}
 	for wait, onSnapshot := transactionWait, false; ; {
-		s.tx = Tx{ctx: ctx, source: s}
+		s.tx, s.inTransact = Tx{ctx: ctx, source: s}, true
 		var err error
 		if onSnapshot {
 			err = s.runOnSnapshot(f)
 		} else {
 			err = s.run(f)
 		}
-		switch {
+		switch err = s.endVerdict(err); {
 		case err == nil:
 			s.publishCommitted()
 			return nil
@@ -74,6 +74,9 @@ func (s *gridSource) run(f func(*gridSource) error) error {
 	defer s.queue.EndTurn()
 	err := s.callValidated(f)
 	s.writer = s.writer || err == nil && s.wrote()
+	if err == nil && s.tx.conflict == nil {
+		err = s.awaitVerdict()
+	}
 	switch {
 	case s.tx.conflict != nil:
 		return &retryableError{s.tx.conflict}

@@ -115,6 +115,7 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
+				Wait: u.config.WaitForDatabase && owner != DatabaseOwns, Accept: slices.Clone(u.config.AcceptConstraints),
 				Counters: slices.Clone(o.Counters), Bounds: slices.Clone(o.Bounds),
 			},
 		})

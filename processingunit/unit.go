@@ -76,6 +76,12 @@ type Config struct {
 	// Publication names a publication of the database for the reader of the unit's tables, if the role cannot create its
 	// own. It must have all tables that are followed, and cannot be changed later.
 	Publication string
+	// WaitForDatabase has a transaction wait for the database's verdict if it writes a table in a way that only the database
+	// checks, as for an exclusion constraint or an unknown trigger: see [grid.Tx.WaitForDatabase]. Without it, the grid acknowledges
+	// such a write, and the database may refuse it later. It needs a grid at level 25.
+	WaitForDatabase bool
+	// AcceptConstraints names the constraints for which that risk is accepted. No write waits for them, and no alarm lists them.
+	AcceptConstraints []string
 	// Version is the application's own version. It is shown in the list of instances.
 	Version string
 }

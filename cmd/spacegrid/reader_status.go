@@ -136,8 +136,13 @@ func (a *app) showReaderConstraints(s *grid.ReaderStatus) error {
 	for _, table := range s.Tables {
 		for _, c := range table.Constraints {
 			by := "database"
-			if c.Checked {
+			switch {
+			case c.Checked:
 				by = "grid"
+			case c.Waits:
+				by = "database, writes wait"
+			case c.Accepted:
+				by = "database, accepted"
 			}
 			t.Add(table.Table, c.Name, c.Kind, by, cmp.Or(c.Reason, "-"))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/unitload"
 	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
 // unitSummary is a row of unit list.
@@ -72,11 +73,27 @@ func (a *app) addJobs(ctx context.Context, r *unitReport) {
 			r.Queues = append(r.Queues, q)
 		}
 	}
+	if at := slices.IndexFunc(v.Readers, func(x overview.Reader) bool { return x.Name == r.Unit }); at >= 0 {
+		r.Waits, r.Unguarded = v.Readers[at].Waits, overview.UnguardedOf(&v.Readers[at])
+	}
 	for _, s := range v.Schedules {
 		if s.Unit == r.Unit {
 			r.Schedules = append(r.Schedules, s)
 		}
 	}
+}
+
+// waitTable says why calls have waited for the database. Reader status has the reason why the grid cannot check a constraint.
+func waitTable(waits []overview.ReaderWait) *cli.Table {
+	t := &cli.Table{Header: []string{"WAITED FOR THE DATABASE", "SPACE", "BECAUSE"}}
+	for _, w := range waits {
+		because := "only the database checks " + w.Constraint
+		if w.Constraint == "" {
+			because = "the call has asked to wait"
+		}
+		t.Add(w.Count, w.Space, because)
+	}
+	return t
 }
 
 func functionTable(functions []dispatch.Function) *cli.Table {

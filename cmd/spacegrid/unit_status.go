@@ -35,6 +35,9 @@ type unitReport struct {
 	Functions   []dispatch.Function    `json:"functions,omitempty"`
 	Queues      []overview.Queue       `json:"queues,omitempty"`
 	Schedules   []jobstate.Schedule    `json:"schedules,omitempty"`
+	// Waits counts the transactions that have waited for the database. Unguarded has the constraints for which none does.
+	Waits     []overview.ReaderWait `json:"waits,omitempty"`
+	Unguarded []string              `json:"unguarded,omitempty"`
 }
 
 type unitLoad struct {
@@ -128,12 +131,15 @@ func (a *app) showUnit(r *unitReport) error {
 			line("waiting for", "%s", u.Waits)
 		}
 	}
+	if len(r.Unguarded) > 0 {
+		line("alarm", "constraints-unchecked: no call waits for %s, which only the database checks", strings.Join(r.Unguarded, ", "))
+	}
 	for _, alarm := range s.Alarms {
 		line("alarm", "%s: %s", alarm.Name, alarm.Says)
 	}
 	fmt.Fprintln(a.Out)
 	err := a.Show(nil, instanceTable(r.Instances, s))
-	for _, t := range []*cli.Table{functionTable(r.Functions), costTable(r.Functions), lastErrorTable(r.Functions), queueTable(r.Queues), scheduleTable(r.Schedules), decisionTable(s)} {
+	for _, t := range []*cli.Table{functionTable(r.Functions), costTable(r.Functions), waitTable(r.Waits), lastErrorTable(r.Functions), queueTable(r.Queues), scheduleTable(r.Schedules), decisionTable(s)} {
 		if err == nil && t.Len() > 0 {
 			fmt.Fprintln(a.Out)
 			err = a.Show(nil, t)

@@ -152,7 +152,7 @@ func (d *Definition) needsTransaction(o *Op) bool {
 			return true
 		}
 	}
-	return false
+	return d.mayWait(o)
 }
 
 func (c *Constraint) concerns(o *Op) bool {
@@ -190,7 +190,7 @@ func (p *Partition) checkMark(sp *entries, o *Op) Code {
 		return OK
 	case !marked:
 		return p.explain(explainedError(CodeInvalid, fmt.Sprintf("space %q %s", sp.def.Name, uncheckedDetail)))
-	case o.Target < sp.def.constraintNumber():
+	case sp.def.outdatedMark(o.Target):
 		return CodeConflict
 	}
 	return OK

@@ -33,7 +33,7 @@ func (d *Definition) numberedFields() []byte {
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
-	b = appendCounters(b, d.Source.counters)
+	b = appendWaits(appendCounters(b, d.Source.counters), d.Source.waits)
 	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
 }
 
@@ -73,6 +73,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source.columns = readColumns(&value)
 		case fieldCounters:
 			d.Source.counters = readCounters(&value)
+		case fieldWaits:
+			d.Source.waits = readWaits(&value)
 		case fieldConstraints:
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
@@ -97,6 +99,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 // Level returns the lowest level at which a grid accepts the definition.
 func (d *Definition) Level() Level {
 	switch {
+	case !d.Source.waits.IsZero():
+		return LevelIndexChecks
 	case d.Source.newRows:
 		return levelNewRows
 	case !d.Source.counters.IsZero():

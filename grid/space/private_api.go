@@ -6,6 +6,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/sortbound"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/encoding/waitrule"
 	"github.com/spacegrid/spacegrid/internal/sys/friend"
 )
 
@@ -69,6 +70,12 @@ func (privateAPI) Completed(d *Definition, before, value []byte) []byte {
 func (privateAPI) Mutate(d *Definition, key []byte, kind Kind, value []byte, ms []Mutation) ([]byte, error) {
 	return d.mutate(key, kind, value, ms)
 }
+
+// Writes that wait for the database.
+
+func (privateAPI) Waits(s *Source) waitrule.Set       { return s.waits }
+func (privateAPI) SetWaits(s *Source, w waitrule.Set) { s.waits = w }
+func (privateAPI) WriteMark(d *Definition) uint64     { return d.writeMark() }
 
 // Counters of shared tables.
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space/internal/arena"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
+	"github.com/spacegrid/spacegrid/internal/encoding/waitrule"
 )
 
 // A reader fills spaces from the tables of a database. All of its state in a partition is ordinary
@@ -39,6 +40,8 @@ type Source struct {
 	columns columnrule.Table
 	// counters are the columns of a shared table to which both sides add. They need levelCounters.
 	counters counter.Set
+	// waits says which writes need the database's verdict. It needs LevelIndexChecks.
+	waits waitrule.Set
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails

@@ -56,6 +56,9 @@ type tableConfig struct {
 	Counters []string      `yaml:"counters,flow,omitempty"`
 	Bounds   []string      `yaml:"bounds,flow,omitempty"`
 	Indexes  []indexConfig `yaml:"indexes"` // nil takes the table's; an empty list is none
+	// Wait has a write wait for the database if only that checks a constraint about it, unless Accept names the constraint.
+	Wait   bool     `yaml:"wait,omitempty"` // implies Constraints
+	Accept []string `yaml:"accept,flow,omitempty"`
 	// Omit names columns that are neither read nor written.
 	Omit []string `yaml:"omit,flow,omitempty"`
 	// KeepFor is how long a stored entry stays in memory after its last write, with load: new-rows. 0 is forever.
@@ -112,6 +115,7 @@ func parseConfig(text string) (*config, error) {
 		}
 		t.quoted = name.Sanitize()
 		t.Space, t.Owner = cmp.Or(t.Space, defaultSpace(name[len(name)-1])), cmp.Or(t.Owner, source.OwnerDatabase)
+		t.Constraints = t.Constraints || t.Wait
 		t.validate(&p)
 		t.validateIDReserve(&p)
 		t.parseCounters(&p)

@@ -26,11 +26,12 @@ SELECT attname::text, min(name) FROM tree JOIN pg_attribute ON attrelid = tree.o
 ) AS spanning(name) GROUP BY 1 ORDER BY 1`
 
 // deliveredExpression is a JSON array of deliveredMark for the sink whose name is the only element of the array in a parameter,
-// whose number is its argument. The changes that are written ahead of a watermark are a row of stage under build 0.
+// whose number is its argument. The changes that are written ahead of a watermark are a row of stage under build 0. The
+// array is empty while the rows have a transaction that has waited for the database, whose seqs the sink does not know yet.
 const deliveredExpression = `(SELECT coalesce(json_agg(json_build_object('partition', w.partition, 'history', encode(w.history, 'hex'), 'seq', w.seq,
 		'ahead', encode(a.entry, 'escape')::bigint[])), '[]')::text
 	FROM spacegrid.sink s JOIN spacegrid.watermark w ON w.sink = s.id LEFT JOIN spacegrid.stage a ON (a.sink, a.partition, a.build) = (s.id, w.partition, 0)
-	WHERE s.name = ($%d::text[])[1] AND w.build_history = '')`
+	WHERE s.name = ($%d::text[])[1] AND w.build_history = '' AND NOT EXISTS (SELECT FROM spacegrid.stage WHERE sink = s.id AND partition = -3))`
 
 // deliveredMark is an element of deliveredExpression.
 type deliveredMark struct {

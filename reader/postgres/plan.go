@@ -24,7 +24,7 @@ func Plan(ctx context.Context, dsn, from string, names []string, owner source.Ow
 	draft := config{DSN: from}
 	for _, name := range names {
 		writes := owner != source.OwnerDatabase
-		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: writes, Constraints: writes})
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Owner: owner, Enforce: writes, Constraints: writes, Wait: writes})
 	}
 	text, err := draft.format()
 	if err != nil {

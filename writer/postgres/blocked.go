@@ -78,7 +78,7 @@ var tuplePattern = regexp.MustCompile(`\(\d+,\d+\)`)
 // explain turns a lock timeout into a *blockedError, and returns other errors as they are. b may be nil.
 func (b *blockerWatch) explain(ctx context.Context, err error) error {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	if b == nil || !ok || pg.Code != "55P03" {
+	if b == nil || !ok || pg.Code != lockNotAvailable {
 		return err
 	}
 	blocked := &blockedError{what: "a row or a table", by: cmp.Or(b.last, "another session")}

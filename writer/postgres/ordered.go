@@ -55,6 +55,8 @@ type transaction struct {
 	// awaited is nil unless jobs wait for it, and parked says that it has become dead letters.
 	awaited []awaitedTransaction
 	parked  bool
+	// keptAs is the token under which it has been written already, as a proposal, or nil.
+	keptAs []byte
 
 	// The rest is set only if some table is shared. all has the steps, including those that need no statement.
 	all []step
@@ -228,17 +230,25 @@ func transactionsOf(items []item) []*transaction {
 // later ones go.
 func (o *orderedSession) writeAll(txns []*transaction, refusals map[datapump.LetterID]string) error {
 	wrote := len(txns) > 0
+	if err := o.findKept(txns); err != nil {
+		return err
+	}
 	for len(txns) > 0 {
-		spaces := ofSpace(txns[0].items[0])
-		n := slices.IndexFunc(txns, func(t *transaction) bool { return ofSpace(t.items[0]) != spaces })
+		spaces, kept := ofSpace(txns[0].items[0]), txns[0].keptAs != nil
+		n := slices.IndexFunc(txns, func(t *transaction) bool { return ofSpace(t.items[0]) != spaces || (t.keptAs != nil) != kept })
 		if n < 0 {
 			n = len(txns)
 		}
 		var err error
-		if spaces {
+		switch {
+		case spaces:
 			err = o.writeSpaceChanges(txns[:n])
-		} else if err = o.makeSteps(txns[:n], refusals); err == nil {
-			err = o.writeOrReject(txns[:n])
+		case kept:
+			err = o.passKept(txns[:n])
+		default:
+			if err = o.makeSteps(txns[:n], refusals); err == nil {
+				err = o.writeOrReject(txns[:n])
+			}
 		}
 		if err != nil {
 			return err

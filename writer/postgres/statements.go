@@ -63,7 +63,7 @@ func newStatements(schema string, sink int16) statements {
 			SELECT {sink}, $1, $2, $3, x.* FROM unnest($4::bytea[], $5::bytea[]) AS x
 			ON CONFLICT (sink, partition, build, space, key) DO UPDATE SET entry = EXCLUDED.entry`),
 		stageKeys: fill(`SELECT key FROM {schema}.stage WHERE sink = {sink} AND partition = $1 AND build = $2 AND space = $3`),
-		stageDrop: fill(`DELETE FROM {schema}.stage WHERE sink = {sink} AND partition = $1`),
+		stageDrop: fill(`DELETE FROM {schema}.stage WHERE sink = {sink} AND (partition = $1::smallint OR partition = -3 AND space = $1)`),
 		stagePage: fill(`SELECT space, key, entry, ctid::text FROM {schema}.stage WHERE sink = {sink} AND partition = $1 AND build = $2
 			AND (space, key) > ($3, $4) ORDER BY space, key LIMIT $5`),
 		stageWritten: fill(`DELETE FROM {schema}.stage WHERE ctid = ANY ($1::text[]::tid[])`),

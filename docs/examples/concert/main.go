@@ -17,7 +17,7 @@ func main() { member.Main(newUnit()) }
 
 // newUnit declares the application: its tables, and the functions that run next to them.
 func newUnit() *processingunit.Unit {
-	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
+	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true, WaitForDatabase: true})
 	t := declareTables(u)
 	addSale(u, t)
 	countRows.Handle(u, t.count)

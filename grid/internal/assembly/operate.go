@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/backup/schedule"
@@ -74,6 +75,8 @@ func (s *sinks) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	case readers.DoAwait, readers.DoCheck, readers.DoStatus, readers.DoVerify, readers.DoIDs, readers.DoDiscardIDs, readers.DoWatermarks,
 		source.DoResume, source.DoReload, source.DoPrune, source.DoTrace:
 		return s.operateReaders(ctx, request)
+	case judge.DoAsk, judge.DoEnd:
+		return s.operateVerdict(ctx, request)
 	case changescan.Do:
 		return s.searchChanges(ctx, request)
 	case schedule.DoAdd, schedule.DoRemove, schedule.DoPause, schedule.DoResume, schedule.DoNow, schedule.DoStatus, schedule.DoCheck, schedule.DoPending,

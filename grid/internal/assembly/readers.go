@@ -13,9 +13,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// StartReaders lets the member host readers and answer requests about them. It sets c.Node.
+// StartReaders lets the member host readers and answer requests about them. It sets c.Node and c.Waits.
 func (m *Member) StartReaders(c readers.Config) {
-	c.Node = m.Node
+	c.Node, c.Waits = m.Node, m.sinks.waitCauses
 	m.sinks.readers.Store(readers.Start(c))
 }
 

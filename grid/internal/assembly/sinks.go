@@ -15,6 +15,7 @@ import (
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/backups"
+	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/internal/readers"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -53,6 +54,8 @@ type sinkPump struct {
 	def  cluster.Sink
 	sink *openSink
 	pump *datapump.Pump
+	// verdicts is idle unless the sink is a reader's, and this member its host.
+	verdicts *judge.Host
 	// ordered says that the pump feeds the sink in commit order. A higher level changes that.
 	ordered bool
 	// pending says that the sink was waiting after a restore. Its release brings a new pump, which does not back off.
@@ -81,7 +84,10 @@ func (s *sinks) close() error {
 	return failed
 }
 
-func (p *sinkPump) close() error { return errors.Join(p.pump.Close(), p.sink.close()) }
+func (p *sinkPump) close() error {
+	p.verdicts.Close()
+	return errors.Join(p.pump.Close(), p.sink.close())
+}
 
 // Define implements cluster.Sinks.
 func (s *sinks) Define(version uint64, defs []cluster.Sink) {
@@ -140,7 +146,7 @@ func (p *sinkPump) with(def cluster.Sink) *sinkPump {
 	} else {
 		p.pump.Resume()
 	}
-	return &sinkPump{def: def, sink: p.sink, pump: p.pump, ordered: p.ordered, pending: p.pending}
+	return &sinkPump{def: def, sink: p.sink, pump: p.pump, verdicts: p.verdicts, ordered: p.ordered, pending: p.pending}
 }
 
 // pauseSoon pauses a pump without waiting for the call that is under way.
@@ -170,7 +176,8 @@ func (s *sinks) open(def cluster.Sink) (*sinkPump, error) {
 			return nil, errors.Join(err, pump.Close())
 		}
 	}
-	return &sinkPump{def: def, sink: sink, pump: pump, ordered: cfg.Ordering != nil, pending: s.pending(def.ID)}, nil
+	verdicts := judge.NewHost(&judgingSink{s, def, sink, pump}, s.log.With("sink", def.Name))
+	return &sinkPump{def: def, sink: sink, pump: pump, verdicts: verdicts, ordered: cfg.Ordering != nil, pending: s.pending(def.ID)}, nil
 }
 
 // pumpConfig returns a sink that is not open yet, and the settings of a pump for it.

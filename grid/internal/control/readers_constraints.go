@@ -14,6 +14,7 @@ import (
 func HasConstraintsOf(have, want *space.Definition) bool {
 	same := func(a, b space.Constraint) bool { return private.Space.SameRule(&a, &b) }
 	return slices.EqualFunc(declaredConstraints(have.Constraints), declaredConstraints(want.Constraints), same) &&
+		private.Space.Waits(&have.Source) == private.Space.Waits(&want.Source) &&
 		private.Space.Counters(&have.Source) == private.Space.Counters(&want.Source) &&
 		have.Source.Limits == want.Source.Limits && (len(private.Space.KeyNames(have)) > 0 || len(want.KeyFields) == 0)
 }
@@ -29,6 +30,7 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 		}
 		next := cloneDefinition(have)
 		next.Constraints, next.Source.Limits = declaredConstraints(want.Constraints), want.Source.Limits
+		private.Space.SetWaits(&next.Source, private.Space.Waits(&want.Source))
 		private.Space.SetCounters(&next.Source, private.Space.Counters(&want.Source))
 		if len(private.Space.KeyNames(&next)) == 0 {
 			next.KeyFields = want.KeyFields

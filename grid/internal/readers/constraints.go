@@ -12,6 +12,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -68,12 +69,18 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 		if !decides(db.tables, i) {
 			want[i].Constraints = ownConstraints(&have[i])
 		}
+		setWaits(&want[i], &db.tables[i], &f.tables[i], lists[i])
 	}
 	if err := o.setConstraints(ctx, have, want); err != nil {
 		return err
 	}
 	f.applied = state.Version
-	o.progress.update(func(*overview.Reader) { o.progress.constraints = listed(db.tables, lists) })
+	o.progress.update(func(s *overview.Reader) {
+		o.progress.constraints = listed(db.tables, lists)
+		for i := range min(len(s.Tables), len(lists)) {
+			s.Tables[i].Unguarded = unguarded(o.progress.constraints[i])
+		}
+	})
 	return nil
 }
 
@@ -129,8 +136,11 @@ func listed(tables []source.Table, lists [][]source.Constraint) [][]overview.Rea
 	for i := range tables {
 		for j := 0; tables[i].Constraints && j < len(lists[i]); j++ {
 			c := &lists[i][j]
-			why := cmp.Or(c.Unchecked, c.Partial)
-			all[i] = append(all[i], overview.ReaderConstraint{Name: c.Name, Kind: c.Kind, Checked: why == "", Reason: why})
+			accepted := unchecked(c) && slices.Contains(tables[i].Accept, c.Name)
+			all[i] = append(all[i], overview.ReaderConstraint{
+				Name: c.Name, Kind: c.Kind, Checked: !unchecked(c), Reason: cmp.Or(c.Unchecked, c.Partial),
+				Waits: unchecked(c) && tables[i].Wait && !accepted, Accepted: accepted,
+			})
 		}
 	}
 	return all
@@ -159,6 +169,9 @@ func (m *Manager) checkConstraints(tables []source.Table, described []source.Des
 	if state.Level < space.LevelConstraints {
 		return nil, nil
 	}
+	if err := checkWaitLevel(tables, state.Level); err != nil {
+		return nil, err
+	}
 	have, wanted := slices.Clone(defs), make([]source.TableConstraints, len(defs))
 	for i := range defs {
 		wanted[i] = described[i].Constraints
@@ -170,8 +183,10 @@ func (m *Manager) checkConstraints(tables []source.Table, described []source.Des
 				have[i].Name, have[i].KeyFields, tables[i].Name, described[i].KeyColumns))
 		}
 	}
-	want, _ := source.Constrain(have, wanted)
+	want, lists := source.Constrain(have, wanted)
 	for i := range defs {
+		setWaits(&want[i], &tables[i], &wanted[i], lists[i])
+		private.Space.SetWaits(&defs[i].Source, private.Space.Waits(&want[i].Source))
 		defs[i].Constraints, defs[i].KeyFields = want[i].Constraints, want[i].KeyFields
 		switch own := ownConstraints(&have[i]); {
 		case m.decided(old, defs[i].Name):

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/connector"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
@@ -74,6 +75,8 @@ type Config struct {
 	Cluster string        // its name
 	MaxLag  time.Duration // above it a reader is behind
 	Logger  *slog.Logger
+	// Waits counts the transactions that have asked this member for a verdict. It may be nil.
+	Waits func(*cluster.Reader) map[judge.Cause]uint64
 }
 
 // Manager is a member's part in all readers. Its methods may be called concurrently.
@@ -423,6 +426,7 @@ func (m *Manager) statuses() (all []overview.Reader) {
 				s.LookupTrouble = f.failure.Error()
 			}
 		}
+		m.countWaits(&reader, &s)
 		all = append(all, s)
 	}
 	return all

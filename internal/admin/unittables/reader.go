@@ -33,6 +33,8 @@ type readerTable struct {
 	Counters    []string       `json:"counters,omitempty"`
 	Bounds      []string       `json:"bounds,omitempty"`
 	IDReserve   int            `json:"id_reserve,omitempty"`
+	Wait        bool           `json:"wait,omitempty"`
+	Accept      []string       `json:"accept,omitempty"`
 }
 
 type readerColumn struct {
@@ -59,7 +61,7 @@ func (b *bound) inReader() readerTable {
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
 		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve,
 	}
-	t.Omit = b.Omitted
+	t.Omit, t.Wait, t.Accept = b.Omitted, b.Wait, b.Accept
 	if b.OnMiss {
 		t.Load = "on-miss"
 	}

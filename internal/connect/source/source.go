@@ -93,6 +93,9 @@ type Table struct {
 	Counters counter.Set
 	// Constraints says that the space checks the table's constraints. See Constrainer.
 	Constraints bool
+	// Wait says that writes wait for the database if only that checks a constraint about them, unless Accept names it.
+	Wait   bool
+	Accept []string
 }
 
 // Scanned reports whether a load goes through the table's rows, so that each is meant to have an entry.

@@ -15,12 +15,14 @@ const (
 
 // The numbered fields of a Note.
 const (
-	noteAwaited = 1
-	noteOrigin  = 2
+	noteAwaited  = 1
+	noteOrigin   = 2
+	noteProposal = 3
 )
 
-// Note is what a transaction tells the sink of a reader beside its writes: the jobs that wait for the sink's verdict, and
-// the call that it was made for. One of its writes to that reader's tables carries it, so it commits and is delivered
+// Note is what a transaction tells the sink of a reader beside its writes: the jobs that wait for the sink's verdict, the
+// token under which the sink has written it in advance, and the call that it was made for.
+// One of its writes to that reader's tables carries it, so it commits and is delivered
 // with them. It consists of numbered fields, and is a string so that a Place stays comparable and owns its memory.
 type Note string
 
@@ -58,6 +60,20 @@ func (n Note) With(a *Awaited) (Note, bool) {
 	return n + Note(appendPrefixed([]byte{noteAwaited}, value)), len(value) <= MaxAwaitedBytes
 }
 
+// Proposing returns n with the token of a transaction that the sink writes before the grid commits it. It must precede From.
+func (n Note) Proposing(token []byte) Note {
+	return n + Note(appendPrefixed([]byte{noteProposal}, token))
+}
+
+// Proposal returns that token, or nil.
+func (n Note) Proposal() []byte {
+	if n == "" {
+		return nil
+	}
+	token, _ := fieldOf([]byte(n), noteProposal)
+	return token
+}
+
 // From returns n with an origin. The request is left out if there is no room for it, and then the request id. Without room
 // for the rest, the result is n.
 func (n Note) From(o Origin) Note {
@@ -84,6 +100,9 @@ func (n Note) From(o Origin) Note {
 func (n Note) WithoutRequest() (short Note) {
 	if a, ok := n.Awaited(); ok {
 		short, _ = short.With(&a) // they have fitted before
+	}
+	if token := n.Proposal(); token != nil {
+		short = short.Proposing(token)
 	}
 	if o, ok := n.Origin(); ok {
 		o.RequestID, o.Request = "", nil

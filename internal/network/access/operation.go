@@ -83,7 +83,7 @@ func (c *Checker) ops(ops []space.Op, commits bool) error {
 		switch {
 		case !rule.Right.IsLevel():
 			err = c.who.Check(Need{Right: rule.Right})
-		case o.Space == c.id && rule.Right <= c.whole:
+		case o.Space == c.id && rule.Right <= c.whole, c.checksVerdictFence(o):
 		case rule.Keyed && c.reservedIn(rule.Right, o.Space, o.Key) != nil:
 			err = c.reservationOp(ops, i, rule.Right, commits)
 		case rule.Keyed, o.Code == space.OpClaim && Keyed(o.Code, c.nameOf(o.Space)):

@@ -160,6 +160,16 @@ func (m *Merger) Add(r *Reply) (read bool) {
 // Behind reports whether the last reply has left changes out for lack of room.
 func (m *Merger) Behind() bool { return m.behind }
 
+// Passed reports whether every commit below a stamp has been released.
+func (m *Merger) Passed(stamp order.Stamp) bool {
+	for _, c := range m.open {
+		if c.stamp.Compare(stamp) < 0 {
+			return false
+		}
+	}
+	return m.bound.Compare(stamp) >= 0
+}
+
 // current returns s, or a stamp before all others if s is of a later term than now. That is so only after group 1 has
 // lost its log and begun its terms anew.
 func current(s, now order.Stamp) order.Stamp {

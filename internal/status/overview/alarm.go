@@ -59,6 +59,7 @@ func Kinds() []Kind {
 		{"reader-waiting", false, 5 * minute, "A reader is failing, or no member runs it", eachReader(readerWaiting)},
 		{"reader-behind", false, 10 * minute, "A reader is lagging, or the database keeps much log for it", eachReader(readerBehind)},
 		{"reader-refused", false, 5 * minute, "A reader has left out rows that cannot be entries, or its tables have rejected transactions", eachReader(readerRefused)},
+		{"constraints-unchecked", false, 15 * minute, "The grid acknowledges writes that a constraint of the database may refuse", eachReader(constraintsUnchecked)},
 		{"query-partial", false, minute, "A unit's transactions search a space of which only some rows are in memory", queryPartial},
 		{"index-missing", false, 15 * minute, "A unit often searches a large space without an index", indexMissing},
 		{"table-misfit", false, minute, "A unit's structs no longer fit its tables", tableMisfit},

@@ -73,6 +73,8 @@ type Reader struct {
 	IDTrouble string `json:"id_trouble,omitempty"`
 	// LastRejection has the keys and the reason of the last transaction that a shared table has rejected within 15 minutes.
 	LastRejection string `json:"last_rejection,omitempty"`
+	// Waits counts the transactions that have waited for the database.
+	Waits []ReaderWait `json:"waits,omitempty"`
 
 	rounds Rounds // no exported field, because package grid publishes this type
 }
@@ -139,6 +141,8 @@ type ReaderTable struct {
 	ReservedIDs int64 `json:"reserved_ids,omitempty"`
 	// Constraints lists those of a table with the setting constraints.
 	Constraints []ReaderConstraint `json:"constraints,omitempty"`
+	// Unguarded names those for which the database may refuse an acknowledged write, unless they are accepted.
+	Unguarded []string `json:"unguarded,omitempty"`
 }
 
 // ReaderConstraint says who checks a constraint of a table.
@@ -149,6 +153,9 @@ type ReaderConstraint struct {
 	// Checked says that the grid checks it before it acknowledges a write. Otherwise Reason says why only the database does.
 	Checked bool   `json:"checked"`
 	Reason  string `json:"reason,omitempty"`
+	// Waits says of one that is not Checked that writes wait for the database, and Accepted that the settings name it instead.
+	Waits    bool `json:"waits,omitempty"`
+	Accepted bool `json:"accepted,omitempty"`
 }
 
 // NewReader returns the status of a reader that no member has reported on.
@@ -164,10 +171,11 @@ func (r *Reader) Merge(reports []Reader) {
 			continue
 		}
 		kind, lookups, trouble := r.Kind, r.Lookups+report.Lookups, max(r.LookupTrouble, report.LookupTrouble)
+		waits := SumWaits(r.Waits, report.Waits)
 		if report.Term > r.Term {
 			*r = *report
 		}
-		r.Kind, r.Lookups, r.LookupTrouble = kind, lookups, trouble
+		r.Kind, r.Lookups, r.LookupTrouble, r.Waits = kind, lookups, trouble, waits
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/network/access"
@@ -238,6 +239,8 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 		return s.inner.Operate(ctx, request)
 	case "history-changes", "history-table":
 		return s.inner.Operate(access.With(ctx, s.Who), request)
+	case judge.DoAsk, judge.DoEnd:
+		return s.operateVerdict(ctx, request)
 	case "durable":
 		return s.withoutReason(s.inner.Operate(ctx, request))
 	}
@@ -250,6 +253,18 @@ func (s *service) Operate(ctx context.Context, request []byte) ([]byte, error) {
 	}
 	s.Audit(fmt.Sprintf("%s %.256s", q.Do, q.Sink+q.Dir), err)
 	return answer, err
+}
+
+// operateVerdict lets a user propose the writes that the user could commit.
+func (s *service) operateVerdict(ctx context.Context, request []byte) ([]byte, error) {
+	var q judge.Request
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, rpc.Malformed(err)
+	}
+	if err := judge.Permit(new(s.checker()), &q.Proposal); err != nil {
+		return nil, err
+	}
+	return s.inner.Operate(ctx, request)
 }
 
 // withoutReason keeps from users why a sink has refused a change: that may quote anybody's entry.

@@ -33,9 +33,10 @@ var operateRights = map[string]access.Right{
 
 	"history-changes": access.Operate, "history-table": access.Operate, // they leave out the spaces that the user may not read
 
-	"reader-ids": access.Write, // on the whole space that it names
-	"durable":    access.LoggedIn,
-	access.Do:    access.LoggedIn, // and what access.VerbRights says
+	"reader-ids": access.Write,                                    // on the whole space that it names
+	"verdict":    access.LoggedIn, "verdict-end": access.LoggedIn, // and the rights to the proposed writes
+	"durable": access.LoggedIn,
+	access.Do: access.LoggedIn, // and what access.VerbRights says
 }
 
 // membersOnly is the right that no user has.

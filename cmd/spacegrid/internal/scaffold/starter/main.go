@@ -13,7 +13,7 @@ func main() { member.Main(newUnit()) }
 
 // newUnit declares the application: its tables and spaces, and the functions that run next to them.
 func newUnit() *processingunit.Unit {
-	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
+	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true, WaitForDatabase: true})
 	processingunit.Table[Product](u, "products", processingunit.DatabaseOwns)
 	s := &shop{
 		products:  processingunit.View[Product](u, "products", grid.ViewOptions{}),
