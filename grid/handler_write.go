@@ -41,7 +41,7 @@ func (h writeHandler) Serve(ctx context.Context, txn *Txn, request []byte) ([]by
 	reply, failed, err := h.run(tx, &c)
 	if err != nil {
 		refused, ok := errors.AsType[*space.Error](err)
-		if !ok || tx.broken != nil || tx.conflict != nil {
+		if !ok || refused.Code == space.CodeUnreachable || tx.broken != nil || tx.conflict != nil {
 			return nil, err
 		}
 		if h.secured {

@@ -127,7 +127,7 @@ func (s *gridSource) awaitVerdict() error {
 	}
 	approval, objection, err := judge.Ask(tx.ctx, s.g.unguarded, q)
 	if v.approval = approval; objection != nil {
-		err = s.errorOf(objection)
+		return s.errorOf(objection) // a call is told at once, and not retried until its deadline
 	}
 	return tx.failed(err)
 }
