@@ -182,7 +182,7 @@ func (s *gridSource) errorOf(o *source.Objection) error {
 		return private.Space.Because(&broken, "the database refuses the transaction: %s", o.Reason)
 	case source.Outdated:
 		s.tx.conflict = &space.Error{Code: space.CodeConflict, Detail: o.Reason}
-		return s.tx.conflict
+		return s.tx.failed(s.tx.conflict)
 	default:
 		return &space.Error{
 			Code:   space.CodeUnreachable,

@@ -427,3 +427,64 @@ func TestAUserWaitsForTheDatabase(t *testing.T) {
 	}
 	o.wantRow("SELECT count(*) FROM t", "2")
 }
+
+// A trigger runs once for each accepted transaction, whose entries get what it computes. A deferred constraint, a delete and the
+// end of a claim are decided too.
+func TestTriggersDecideAndRunOnce(t *testing.T) {
+	t.Parallel()
+	o := onSingle(t, `CREATE TABLE t (id int PRIMARY KEY, n int, twice int);
+		CREATE TABLE audit (what text);
+		CREATE TABLE notes (id int CONSTRAINT noted REFERENCES t DEFERRABLE INITIALLY DEFERRED);
+		INSERT INTO t VALUES (1, 1, 2), (2, 2, 4);
+		INSERT INTO notes VALUES (1);
+		CREATE FUNCTION guard() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF NEW.n < 0 THEN RAISE 'n is negative'; END IF;
+			INSERT INTO audit VALUES (TG_OP); NEW.twice = 2 * NEW.n; RETURN NEW; END $$;
+		CREATE TRIGGER guard BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION guard()`, "{table: t, owner: grid, follow: true}")
+	waiting := func(f func(*grid.Tx) error) error {
+		return o.g.Transact(o.bounded(), func(tx *grid.Tx) error {
+			tx.WaitForDatabase()
+			return f(tx)
+		})
+	}
+	write := func(n int) error {
+		return waiting(func(tx *grid.Tx) error { return tx.Write("t", o.entry("3", fmt.Sprintf(`{"id": 3, "n": %d}`, n))) })
+	}
+	remove := func(key string) error {
+		return waiting(func(tx *grid.Tx) error {
+			_, err := tx.Delete("t", []byte(key))
+			return err
+		})
+	}
+	o.wantError(write(-1), grid.ErrCheck, "n is negative")
+	o.must(write(3))
+	o.awaitField("3", "twice", "6")
+	o.wantViolation(remove("1"), grid.ErrForeignKey, "noted")
+	o.must(remove("2"))
+
+	claim, err := o.g.Claim(o.bounded(), "t", 3, grid.ClaimOptions{})
+	o.must(err)
+	finish := func(n int) error {
+		return waiting(func(tx *grid.Tx) error {
+			return errors.Join(tx.Ack(claim), tx.Write("t", o.entry("3", fmt.Sprintf(`{"id": 3, "n": %d}`, n))))
+		})
+	}
+	o.wantError(finish(-1), grid.ErrCheck, "n is negative")
+	o.must(finish(4))
+	o.wantRow("SELECT string_agg(id || '/' || twice, ' ' ORDER BY id) FROM t", "1/2 3/8")
+	o.converge()
+	o.wantRow("SELECT count(*) FROM audit", "2")
+	o.remove()
+}
+
+// The database has every acknowledged write before it decides, although the sink lingers.
+func TestAVerdictFollowsEarlierCommits(t *testing.T) {
+	t.Parallel()
+	h := openHotel(onSingle(t, hotelSchema, hotelTables("grid")))
+	for id := 1; id <= 20; id++ {
+		h.must(h.write(stay{id, 1, 2, "ann"}))
+		_, err := h.stays.Delete(h.bounded(), id)
+		h.must(err)
+	}
+	h.converge()
+}

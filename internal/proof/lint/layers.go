@@ -51,7 +51,7 @@ type restriction struct {
 // which link raft and Pebble.
 var clientSide = []string{
 	"grid/space/...", "grid/internal/checked", "grid/internal/codec", "grid/internal/control", "grid/internal/handle", "grid/internal/keylock",
-	"grid/internal/keyset", "grid/internal/router", "grid/internal/rpc", "grid/internal/typed", "internal/...",
+	"grid/internal/judge", "grid/internal/keyset", "grid/internal/router", "grid/internal/rpc", "grid/internal/typed", "internal/...",
 }
 
 // restrictions apply in addition to the order of layers. The first row that matches a package decides.
@@ -61,7 +61,7 @@ var restrictions = []restriction{
 	{pkg: "grid/space/...", stdOnly: true, only: []string{
 		"grid/space/...", "internal/encoding/columnrule", "internal/encoding/counter", "internal/encoding/compositekey", "internal/encoding/bitfield", "internal/encoding/msgp", "internal/sys/prefetch", "internal/encoding/structure",
 		"internal/encoding/decimal", "internal/encoding/order", "internal/encoding/sortbound", "internal/encoding/sqltype", "internal/encoding/hyperloglog", "internal/encoding/longdouble",
-		"internal/sys/friend",
+		"internal/encoding/waitrule", "internal/sys/friend",
 	}},
 	{pkg: "internal/entry/structchange", only: []string{"grid/space", "internal/encoding/structure"}, stdOnly: true},
 	{pkg: "internal/entry/structjson", only: []string{"grid/space", "internal/encoding/structure", "internal/encoding/msgp"}, stdOnly: true},
@@ -78,6 +78,7 @@ var restrictions = []restriction{
 	{pkg: "grid/internal/typed", only: []string{"grid/space/...", "internal/entry/...", "internal/encoding/..."}},
 	{pkg: "grid/internal/rpc", only: clientSide},
 	{pkg: "grid/internal/checked", only: clientSide},
+	{pkg: "grid/internal/judge", only: clientSide},
 	{pkg: "grid/internal/router", only: clientSide},
 	{pkg: "grid/internal/handle", only: clientSide},
 	{pkg: "grid/cluster/bridge", only: clientSide},

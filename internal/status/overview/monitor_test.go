@@ -83,6 +83,9 @@ func TestEachConditionRaisesItsAlarm(t *testing.T) {
 		"reader-behind reader stock":    func(_ *View, m *Member) { m.sample.Readers[0].RetainedBytes = readerRetained },
 		"reader-refused reader stock":   func(_ *View, m *Member) { m.sample.Readers[0].DeadLetters = 1 },
 		"reader-reloaded reader stock":  func(_ *View, m *Member) { m.sample.Readers[0].Reloaded = "the slot is gone" },
+		"constraints-unchecked reader stock": func(_ *View, m *Member) {
+			m.sample.Readers[0].Tables = []ReaderTable{{Table: "stock", Unguarded: []string{"no_overlap"}}}
+		},
 		"query-partial unit shop": func(_ *View, m *Member) {
 			m.sample.Partial = []PartialQuery{{Unit: "shop", Function: "handler sell", Space: "orders"}}
 		},

@@ -189,6 +189,14 @@ var troubles = map[string]func(*testing.T) trouble{
 		s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = repeat('x', 2000000)"`)
 		return trouble{s, "reader stock", func() { s.run(`psql "$SHOP_DSN" -c "UPDATE stock SET note = 'x'"`) }}
 	},
+	"constraints-unchecked": func(t *testing.T) trouble {
+		s, _ := stock(t)
+		s.run(`psql "$SHOP_DSN" -c "CREATE TABLE stays (id int PRIMARY KEY, a int, b int, EXCLUDE USING gist (int4range(a, b) WITH &&))"
+			spacegrid reader add stays --config '{dsn: "env:SHOP_DSN", tables: [{table: stays, owner: grid, constraints: true}]}' --wait`)
+		return trouble{s, "reader stays", func() {
+			s.run(`spacegrid reader alter stays --config '{dsn: "env:SHOP_DSN", tables: [{table: stays, owner: grid, wait: true}]}'`)
+		}}
+	},
 	"query-partial": queryPartial,
 	"index-missing": indexMissing,
 	"room-refusing": roomRefusing,
