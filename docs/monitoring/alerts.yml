@@ -178,6 +178,13 @@ groups:
         annotations:
           summary: "A reader has left out rows that cannot be entries, or its tables have rejected transactions"
           description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
+      - alert: SpacegridConstraintsUnchecked
+        expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="constraints-unchecked"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The grid acknowledges writes that a constraint of the database may refuse"
+          description: "Run spacegrid doctor or open a member's console to see what is affected and how to fix it."
       - alert: SpacegridQueryPartial
         expr: max by (job) (spacegrid_alarm{job=~"spacegrid.*",name="query-partial"}) == 1
         for: 1m

@@ -20,6 +20,7 @@ func TestAUnitWaitsOrAccepts(t *testing.T) {
 	t.Parallel()
 	s, ctx := newSite(t, shared.Server(t)), t.Context()
 	s.sql(`CREATE FUNCTION known(buyer text) RETURNS boolean LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN buyer <> ''nobody''; END';
+		DROP TABLE order_lines;
 		ALTER TABLE orders ADD CONSTRAINT known_buyer CHECK (known(buyer))`)
 	g := s.open()
 	version := func(c processingunit.Config) *processingunit.Unit {

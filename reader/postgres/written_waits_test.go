@@ -458,6 +458,7 @@ func TestTriggersDecideAndRunOnce(t *testing.T) {
 	}
 	o.wantError(write(-1), grid.ErrCheck, "n is negative")
 	o.must(write(3))
+	o.converge()
 	o.awaitField("3", "twice", "6")
 	o.wantViolation(remove("1"), grid.ErrForeignKey, "noted")
 	o.must(remove("2"))
