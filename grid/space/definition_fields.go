@@ -33,9 +33,8 @@ func (d *Definition) numberedFields() []byte {
 	b = appendLimits(d.appendDecimals(d.Source.appendField(b)), d.Source.Limits)
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
-	b = appendCounters(b, d.Source.counters)
-	b = appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows)))
-	return append(appendRules(b, d.Source.rules), d.Extra...)
+	b = appendRules(appendWaits(appendCounters(b, d.Source.counters), d.Source.waits), d.Source.rules)
+	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -76,6 +75,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Source.counters = readCounters(&value)
 		case fieldRules:
 			d.Source.rules = readRules(&value)
+		case fieldWaits:
+			d.Source.waits = readWaits(&value)
 		case fieldConstraints:
 			d.Constraints = value.constraints()
 		case fieldKeyFields:
@@ -102,6 +103,8 @@ func (d *Definition) Level() Level {
 	switch {
 	case d.isWide():
 		return levelWide
+	case !d.Source.waits.IsZero():
+		return LevelIndexChecks
 	case d.Source.newRows:
 		return levelNewRows
 	case !d.Source.counters.IsZero():

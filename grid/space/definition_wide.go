@@ -73,7 +73,7 @@ func (d *Definition) validateAt(level Level) error {
 // defaults, and if necessary without more. Partitions still check all of those, and refuse a write that needs a client's check.
 func (d *Definition) narrowed() Definition {
 	n := *d
-	n.Source.rules = Source{}.rules // which that client would ignore
+	n.Source.rules, n.Source.waits = Source{}.rules, Source{}.waits // which that client would ignore
 	if !n.isWide() {
 		return n
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
+	"github.com/spacegrid/spacegrid/internal/encoding/waitrule"
 )
 
 // A reader fills spaces from the tables of a database. All of its state in a partition is ordinary
@@ -42,6 +43,8 @@ type Source struct {
 	counters counter.Set
 	// rules refuse the writes of clients that the table's types, checks and indexes would. They need levelRules.
 	rules sqlrule.Set
+	// waits says which writes need the database's verdict. It needs LevelIndexChecks.
+	waits waitrule.Set
 }
 
 // The operations of readers. Target is the reader's number; an operation of another reader fails

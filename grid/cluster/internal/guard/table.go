@@ -35,6 +35,8 @@ var operateRights = map[string]access.Right{
 
 	"reader-zero-field": access.Read, // on the whole space that it names
 
+	"verdict": access.LoggedIn, "verdict-end": access.LoggedIn, // and the rights to the proposed writes
+
 	"reader-ids": access.Write, // on the whole space that it names
 	"durable":    access.LoggedIn,
 	access.Do:    access.LoggedIn, // and what access.VerbRights says
