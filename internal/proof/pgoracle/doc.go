@@ -11,6 +11,7 @@
 // A seed also gives a [Constrained] schema, on which the grid must refuse exactly the transactions that the reference refuses.
 //
 // A third kind of schema, [Counted], has counters with bounds to which SQL adds too, and a model of what is rejected.
+// A fourth, [Framework], has what frameworks write, and the grid must judge its transactions as SQL does, by itself or by waiting.
 //
 // This package is pure. The tests with the build tag proof run it against the program and a real server.
 //

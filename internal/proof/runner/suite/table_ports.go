@@ -39,6 +39,11 @@ func connectors() []Suite {
 			steps: runs(proof(oracle, "CountersAddUp", uncached+"-oracle.schemas=80 -oracle.transactions=2500")),
 		},
 		{
+			Name: "frameworks", About: "100,000 transactions on schemas as frameworks write them; the grid accepts and refuses what SQL does",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 10 * minute, Builds: binary,
+			steps: runs(proof(oracle, "FrameworksSchemas", uncached+"-oracle.schemas=40 -oracle.transactions=2500 -oracle.round=250")),
+		},
+		{
 			Name: "tables-newest", About: "`tables` on PostgreSQL 18 from conda-forge, with other schemas",
 			Kind: Long, Needs: []Need{micromamba}, Cores: Computes, Usual: 30 * minute, Builds: binary,
 			steps: runs(sh(install), proof(oracle, "NeverDiffer", fullOracle+" -oracle.seed=201").env(newest)),
