@@ -12,7 +12,7 @@ import (
 
 // ConstantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
 // arrays, and immutable functions of the server itself, which the casts are.
-const ConstantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR) )'
+const ConstantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR|ARRAYCOERCEEXPR|CASETESTEXPR) )'
 		AND NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':funcid (\d+)', 'g') f(id) JOIN pg_proc p ON p.oid = id[1]::oid
 			WHERE provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace)
 	THEN pg_get_expr(tree, 0) ELSE '' END`
