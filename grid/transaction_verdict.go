@@ -177,7 +177,7 @@ func (s *gridSource) errorOf(o *source.Objection) error {
 	v := s.tx.verdict
 	switch o.Kind {
 	case source.Refused:
-		broken := o.Constraint
+		broken := space.ConstraintError(o.Constraint)
 		broken.Space, broken.Name = cmp.Or(broken.Space, v.cause.Name), cmp.Or(broken.Name, v.constraint, "unnamed")
 		return private.Space.Because(&broken, "the database refuses the transaction: %s", o.Reason)
 	case source.Outdated:

@@ -20,14 +20,14 @@ import (
 // stage under the partition -3. The batch that brings the transaction finds that row, removes it, and writes nothing.
 
 const (
-	// putTokensStatement records tokens with the partitions of their notes, and the time as their build. It removes those that
+	// putKeptStatement records tokens with the partitions of their notes, and the time as their build. It removes those that
 	// no change will ever bring: every transaction of an earlier session has been delivered before this one began.
-	putTokensStatement = `WITH abandoned AS (
+	putKeptStatement = `WITH abandoned AS (
 			DELETE FROM %[1]s.stage WHERE sink = %[2]s AND partition = -3 AND build < extract(epoch FROM now() - interval '10 minutes')::bigint
 		) INSERT INTO %[1]s.stage (sink, partition, build, space, key, entry)
 		SELECT %[2]s, -3, extract(epoch FROM now())::bigint, x.*, '' FROM unnest($1::integer[], $2::bytea[]) x ON CONFLICT DO NOTHING`
-	findTokensStatement = `SELECT ARRAY(SELECT key FROM %s.stage WHERE sink = %s AND partition = -3 AND key = ANY ($1))`
-	dropTokensStatement = `DELETE FROM %s.stage WHERE sink = %s AND partition = -3 AND key = ANY ($1)`
+	findKeptStatement = `SELECT ARRAY(SELECT key FROM %s.stage WHERE sink = %s AND partition = -3 AND key = ANY ($1))`
+	dropKeptStatement = `DELETE FROM %s.stage WHERE sink = %s AND partition = -3 AND key = ANY ($1)`
 )
 
 var _ reader.Judge = optionalMethods{}
@@ -107,7 +107,7 @@ func (j *judgeSession) putTokens() error {
 	if len(j.tokens) == 0 {
 		return nil
 	}
-	_, err := j.tx.Exec(j.ctx, fmt.Sprintf(putTokensStatement, j.sql.schema, j.sql.sink), j.partitions, j.tokens)
+	_, err := j.tx.Exec(j.ctx, fmt.Sprintf(putKeptStatement, j.sql.schema, j.sql.sink), j.partitions, j.tokens)
 	return err
 }
 
@@ -191,7 +191,7 @@ func objectionOf(why error) *reader.Objection {
 	if _, cascades := errors.AsType[*cascadeError](why); cascades {
 		return &reader.Objection{Kind: reader.Undecided, Reason: why.Error()}
 	}
-	x := &reader.Objection{Kind: reader.Refused, Reason: withoutLetterAdvice(reasonOf(why)), Constraint: space.ConstraintError{Kind: space.Check}}
+	x := &reader.Objection{Kind: reader.Refused, Reason: withoutLetterAdvice(reasonOf(why)), Constraint: reader.Violation{Kind: space.Check}}
 	if s := stepOf(why); s != nil && s.ofExistingTable() {
 		x.Constraint.Space = s.layout.existing.mapping.Space
 	}
@@ -250,7 +250,7 @@ func (o *orderedSession) findKept(txns []*transaction) error {
 		return nil
 	}
 	var found [][]byte
-	if err := o.tx.QueryRow(o.ctx, fmt.Sprintf(findTokensStatement, o.sql.schema, o.sql.sink), tokens).Scan(&found); err != nil {
+	if err := o.tx.QueryRow(o.ctx, fmt.Sprintf(findKeptStatement, o.sql.schema, o.sql.sink), tokens).Scan(&found); err != nil {
 		return fmt.Errorf("postgres: find the transactions that are written already: %w", err)
 	}
 	for i, t := range proposed {
@@ -267,7 +267,7 @@ func (o *orderedSession) passKept(txns []*transaction) error {
 	for i, t := range txns {
 		tokens[i], t.awaited = t.keptAs, awaitedIn(t.items)
 	}
-	if _, err := o.tx.Exec(o.ctx, fmt.Sprintf(dropTokensStatement, o.sql.schema, o.sql.sink), tokens); err != nil {
+	if _, err := o.tx.Exec(o.ctx, fmt.Sprintf(dropKeptStatement, o.sql.schema, o.sql.sink), tokens); err != nil {
 		return fmt.Errorf("postgres: pass the transactions that are written already: %w", err)
 	}
 	o.settled += len(txns)

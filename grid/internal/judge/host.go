@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -163,7 +164,7 @@ func (h *Host) takeOutstanding(ticket string) *proposal {
 func (h *Host) run() {
 	for left := []*proposal(nil); ; {
 		h.mu.Lock()
-		all := append(left, h.queue...)
+		all := slices.Concat(left, h.queue)
 		taken := min(len(all), maxRoundProposals)
 		h.queue, h.running = all[taken:], taken > 0
 		h.mu.Unlock()

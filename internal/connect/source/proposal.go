@@ -63,5 +63,12 @@ type Objection struct {
 	// Reason quotes no values of other rows, since the caller may have no right to them.
 	Reason string `json:"reason"`
 	// Constraint is set if Kind is Refused. Its Space and Name are empty if the database has not told them.
-	Constraint space.ConstraintError `json:"constraint,omitzero"`
+	Constraint Violation `json:"constraint,omitzero"`
+}
+
+// Violation is a space.ConstraintError as it travels.
+type Violation struct {
+	Space string               `json:"space,omitempty"`
+	Name  string               `json:"name,omitempty"`
+	Kind  space.ConstraintKind `json:"kind"`
 }

@@ -130,7 +130,7 @@ func (r *rig) cli(args ...string) string {
 func (r *rig) addReader(owner string, tables ...string) {
 	r.Helper()
 	plan := r.cli(append([]string{"reader", "plan", "--from", "env:" + dsnEnv, "--owner", owner}, tables...)...)
-	r.cli("reader", "add", "shop", "--config", strings.ReplaceAll(plan, "    constraints: true\n", ""))
+	r.cli("reader", "add", "shop", "--config", strings.NewReplacer("    constraints: true\n", "", "    wait: true\n", "").Replace(plan))
 }
 
 // host returns the member that runs the reader.
