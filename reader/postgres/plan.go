@@ -22,9 +22,10 @@ const plannedPublication = "spacegrid"
 // It fails for tables that do not exist or have no key, and names all of them.
 func Plan(ctx context.Context, dsn, from string, names []string, owner source.Owner) (string, error) {
 	draft := config{DSN: from}
-	for i, spaceName := range pgtable.SpaceNames(names) {
+	spaces := pgtable.SpaceNames(names)
+	for i, name := range names {
 		writes := owner != source.OwnerDatabase
-		draft.Tables = append(draft.Tables, tableConfig{Table: names[i], Space: spaceName, Owner: owner, Enforce: writes, Constraints: writes, Wait: writes})
+		draft.Tables = append(draft.Tables, tableConfig{Table: name, Space: spaces[i], Owner: owner, Enforce: writes, Constraints: writes, Wait: writes})
 	}
 	text, err := draft.format()
 	if err != nil {

@@ -98,6 +98,15 @@ func ConstrainAt(level space.Level, spaces []space.Definition, tables []TableCon
 	}
 }
 
+// fitting is the definitions with the constraints that they have taken so far.
+type fitting struct {
+	level  space.Level
+	defs   []space.Definition
+	tables []TableConstraints
+	// stepwise marks the definitions that are validated after each constraint.
+	stepwise []bool
+}
+
 // addAll begins with the given definitions, and adds every constraint that they can take.
 func (f *fitting) addAll(spaces []space.Definition) [][]Constraint {
 	tables := f.tables
@@ -159,15 +168,6 @@ func withStoredNames(level space.Level, spaces []space.Definition, tables []Tabl
 		}
 	}
 	return all
-}
-
-// fitting is the definitions with the constraints that they have taken so far.
-type fitting struct {
-	level  space.Level
-	defs   []space.Definition
-	tables []TableConstraints
-	// stepwise marks the definitions that are validated after each constraint.
-	stepwise []bool
 }
 
 // add gives a space a constraint, or says why it cannot take it.

@@ -65,7 +65,7 @@ func (d Database) followedInPlan(ctx context.Context, names []string) (followed 
 	tables, err := Readers()[Postgres].Tables(plan)
 	for i := range tables {
 		if tables[i].Follow {
-			followed = append(followed, names[i])
+			followed = append(followed, tables[i].Name)
 		}
 	}
 	return followed, err
