@@ -57,12 +57,13 @@ collations(id, deterministic, bytewise, spelled) AS (SELECT l.oid, collisdetermi
 SELECT root, bool_or(member <> root AND NOT relispartition), row_security_active(root), coalesce(pg_get_partition_constraintdef(root), '')
 FROM family JOIN pg_class c ON c.oid = member GROUP BY 1`
 
+	// To print an expression for a table takes the square of its columns, so only a generated column gets that.
 	columnFactsQuery = typeChains + `
 SELECT rel, attname::text, CASE WHEN b.typname = 'citext' AND b.typtype = 'b' THEN 'citext' ELSE format_type(b.oid, NULL) END, b.typtype = 'e',
 	greatest(atttypmod, domains.modifier), coalesce(spelled, ''), coalesce(deterministic, true), coalesce(bytewise, false), getdatabaseencoding() = 'UTF8',
 	coalesce(domains.not_null, false),
 	coalesce((SELECT min(conname::text) FROM pg_constraint WHERE conrelid = attrelid AND contype = 'n' AND conkey[1] = attnum), ''),
-	` + ConstantExpression + `, coalesce(pg_get_expr(tree, attrelid), '')
+	` + ConstantExpression + `, coalesce(pg_get_expr(tree, CASE attgenerated WHEN '' THEN 0 ELSE attrelid END), '')
 FROM chain JOIN pg_type b ON b.oid = type AND b.typtype <> 'd' JOIN pg_attribute a ON (attrelid, attnum) = (rel, num) JOIN pg_type t ON t.oid = atttypid
 	LEFT JOIN domains USING (rel, num) LEFT JOIN collations ON id = attcollation LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum),
 	LATERAL (SELECT coalesce(adbin, t.typdefaultbin)) AS d(tree)
