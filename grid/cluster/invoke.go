@@ -81,13 +81,13 @@ func (x *leaderCall) collectFacts() {
 // invoke takes one route after another until the call has an outcome.
 func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 	h, n := x.h, x.h.n
+	passed := func() {} // ends the count of a call that was passed on, also if it has come back
+	defer func() { passed() }()
 	for {
 		route, left := callroute.Choose(&x.facts), rpc.ErrLeaderOnly
 		switch route {
 		case callroute.Spread:
-			var done func()
-			reply, done, err = router.PassOn(ctx, n.router, h.ID, x.call)
-			defer done() //nolint:gocritic // this route is taken once
+			reply, passed, err = router.PassOn(ctx, n.router, h.ID, x.call)
 		case callroute.Routed:
 			reply, err = n.ext.across.InvokeRouted(withTrace(ctx, x.call), x.call, &n.handlers)
 		case callroute.Transact:
