@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -173,7 +174,11 @@ type recordedOnly struct {
 	acrossInvoker
 }
 
-func (recordedOnly) Across(*Invocation, space.Level) bool { return true }
+func (recordedOnly) Profile(*Invocation) (callroute.Handler, *callroute.Meter) {
+	return callroute.Handler{Length: callroute.Long, Hosted: true, Across: true}, nil
+}
+
+func (recordedOnly) LengthOf(*Invocation) callroute.Length { return callroute.Long }
 
 func (recordedOnly) InvokeAcross(context.Context, *Invocation, time.Duration, *stack.Pool) ([]space.Op, error) {
 	return nil, errors.New("the call has run again")

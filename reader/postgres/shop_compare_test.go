@@ -90,7 +90,7 @@ var comparedColumns = []comparedColumn{
 	},
 	{typ: "size", rows: `'medium'; 'high'; 'low'; 'a|b\'`, spellings: `'low'; 'medium'; 'high'; 'a|b\'`, indexed: true},
 	{typ: "birthday", rows: "'2026-03-05'; '2026-10-01'; '2027-01-01 BC'", spellings: "'2026-3-5'"},
-	{typ: "country", rows: "'c 9'; 'c 10'", spellings: "'c 9'", refuses: refusesOrder},
+	{typ: "country", rows: "'c 9'; 'c 10'", spellings: "'c 9'"},
 	{typ: "jsonb", rows: `'true'; '{"a": 1}'; '{"a": 1.0}'; 'null'`, spellings: `'true'`, conditions: `@ = {a: 1} ~ @ = '{"a": 1}'; @ is null`, refuses: refusesAll},
 	{
 		typ: "integer[]", rows: "'{1,2}'; '{1,NULL}'; '{10}'; '[0:1]={1,2}'; '{{3,4},{2,5}}'; '[2:3][1:1]={{NULL},{7}}'; '{}'", spellings: "[1,2]; [10]",

@@ -29,7 +29,7 @@ func TestColumnLimits(t *testing.T) {
 	s := newShop(t, itemsSchema)
 	plan, err := sinkkinds.PlanReader(s.bounded(), s.from(), []string{"items"}, source.OwnerGrid)
 	s.must(err)
-	s.add(strings.Replace(plan, "    constraints: true\n", "", 1))
+	s.add(strings.NewReplacer("    constraints: true\n", "", "    wait: true\n", "").Replace(plan))
 	for value, want := range map[string]string{
 		`{"name":"abcdefg"}`:           "field name would have 7 characters, and its column holds at most 5",
 		`{"n":1}`:                      "field name is missing",

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,8 +18,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
 )
 
-// The years of dates that PostgreSQL has in full.
-const firstYearBC, lastYear = 4713, 5874897
+// The years of dates and timestamps that PostgreSQL has in full.
+const firstYearBC, lastYear, lastTimestampYear = 4713, 5874897, 294276
 
 var (
 	errNUL     = errors.New("it has a NUL character")
@@ -30,8 +31,9 @@ var (
 	errAddress = errors.New("it is not an IP address such as 192.0.2.1, 192.0.2.0/24 or 2001:db8::1")
 
 	// These are the spellings that the sink passes on.
-	numberPattern    = regexp.MustCompile(`^(-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?|NaN|-?Infinity)$`)
-	localTimePattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[ T]([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,6})?)?$`)
+	numberPattern      = regexp.MustCompile(`^(-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,3})?|NaN|-?Infinity)$`)
+	printedTimePattern = regexp.MustCompile(`^(\d{4,6})(-\d\d-\d\d) (?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,6})?(\+00)?( BC)?$`)
+	localTimePattern   = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[ T]([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,6})?)?$`)
 )
 
 // columnType is the parsed text of a Value rule: a name, numbers in parentheses, and [] for an array.
@@ -298,12 +300,23 @@ func checkTimestamp(t *columnType, v []byte) error {
 	if err == nil && strings.TrimPrefix(string(text), "-") == "infinity" {
 		return nil
 	}
+	if printed := printedTimePattern.FindSubmatch(text); printed != nil && (len(printed[3]) > 0) == (t.name == "timestamptz") {
+		return checkPrintedDay(printed[1], printed[2], printed[4])
+	}
 	at, ok := sqltype.ParseZonedTime(text)
 	if local := localTimePattern.FindSubmatch(text); local != nil && t.name == "timestamp" {
 		at, err = time.Parse(time.DateOnly, string(local[1]))
 		ok = err == nil
 	}
 	if !ok || at.Year() < 1 || at.UTC().Year() < 1 || at.UTC().Year() > sqltype.Infinity.Year() {
+		return errTime
+	}
+	return nil
+}
+
+// checkPrintedDay checks the day of a timestamp as the server prints it, which is how a row has one that a time value cannot hold.
+func checkPrintedDay(year, monthAndDay, era []byte) error {
+	if n, _ := strconv.Atoi(string(year)); n > lastTimestampYear || checkDate(nil, msgp.AppendString(nil, string(slices.Concat(year, monthAndDay, era)))) != nil {
 		return errTime
 	}
 	return nil
