@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/scaffold"
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 )
@@ -20,7 +20,7 @@ func (a *app) filesForTables(ctx context.Context, name, from string, tables []st
 			return nil, err
 		}
 	}
-	described, err := pgschema.Schema(ctx, dsn, tables)
+	described, err := pgtable.ReadSchema(ctx, dsn, tables)
 	if err != nil {
 		return nil, err
 	}

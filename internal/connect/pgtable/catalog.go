@@ -33,12 +33,6 @@ func SetLocal() string {
 	return "SELECT " + strings.Join(calls, ", ")
 }
 
-// Querier is a connection, a pool or a transaction.
-type Querier interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-	SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults
-}
-
 // Table is what the catalog says about a table or a view.
 type Table struct {
 	OID          uint32
@@ -177,14 +171,8 @@ func describe(ctx context.Context, db Querier, quoted string) (*Table, error) {
 		})
 		return err
 	})
-	b.Queue(indexesQuery, quoted).Query(func(rows pgx.Rows) (err error) {
-		t.Indexes, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Index])
-		return err
-	})
-	b.Queue(columnTypesQuery, quoted).Query(func(rows pgx.Rows) (err error) {
-		types, err = pgx.CollectRows(rows, pgx.RowToStructByPos[typeRow])
-		return err
-	})
+	collectInto(b.Queue(indexesQuery, quoted), &t.Indexes)
+	collectInto(b.Queue(columnTypesQuery, quoted), &types)
 	if err := db.SendBatch(ctx, b).Close(); err != nil {
 		return nil, err
 	}

@@ -95,7 +95,7 @@ SELECT conrelid, confrelid, conindid, conname::text, (SELECT relname::text FROM 
 	ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at),
 	ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
 	convalidated, confmatchtype = 'f', confupdtype IN ('c', 'n', 'd'), coalesce(NOT to_jsonb(conkey) <@ nullif(to_jsonb(c)->'confdelsetcols', 'null'), false), confdeltype::text,
-	coalesce((to_jsonb(c)->>'conenforced')::bool, true)
+	coalesce((to_jsonb(c)->>'conenforced')::bool, true), conparentid <> 0
 FROM pg_constraint c WHERE contype = 'f' AND (conrelid = ANY ($1) OR confrelid = ANY ($1)) AND NOT EXISTS (
 	SELECT FROM pg_constraint p WHERE p.oid = c.conparentid AND CASE WHEN p.conrelid = c.conrelid THEN c.confrelid ELSE c.conrelid END <> ALL ($1))
 ORDER BY 4, 1`
@@ -207,6 +207,7 @@ type ForeignKeyFacts struct {
 	Valid, MatchFull, OnUpdate, SetsSome bool
 	OnDelete                             string
 	Enforced                             bool
+	Copy                                 bool // of another, for a partition on either side
 }
 
 // TriggerFacts is about an enabled trigger or rule of a table, or a trigger of one of its partitions.
@@ -307,11 +308,4 @@ func (c *Constraints) readFoldings(ctx context.Context, db Querier) error {
 		return nil
 	}
 	return db.SendBatch(ctx, b).Close()
-}
-
-func collectInto[T any](query *pgx.QueuedQuery, into *[]T) {
-	query.Query(func(rows pgx.Rows) (err error) {
-		*into, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
-		return err
-	})
 }

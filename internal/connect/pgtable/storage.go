@@ -55,12 +55,8 @@ func (t *Table) CheckIsTable() error {
 
 // ReadStorage returns the storage of the table with a key of its columns. After an error, its checks know only the columns.
 func (t *Table) ReadStorage(ctx context.Context, q Querier, key []string) (Storage, error) {
-	s := Storage{table: t, key: key}
-	rows, err := q.Query(ctx, storageQuery, t.OID, key)
-	if err == nil {
-		s.parts, err = pgx.CollectRows(rows, pgx.RowToStructByPos[storedPart])
-	}
-	return s, err
+	parts, err := collect[storedPart](ctx, q, storageQuery, t.OID, key)
+	return Storage{table: t, key: key, parts: parts}, err
 }
 
 // CheckReplicable lists what keeps the log from identifying every changed row.

@@ -91,7 +91,7 @@ var owners = []owner{
 		"entries of a group's log, and the objects of backups, are packed where they are made"},
 	{"github.com/minio/minio-go", []string{"internal/backup/location"}, true,
 		"buckets are reached in one place, which package grid does not link and which asks no metadata service unless told to"},
-	{"github.com/jackc/pgx", []string{"writer/postgres/...", "reader/postgres", "internal/connect/pgtable", "internal/connect/pgschema", "internal/proof/apps/...", "bench/..."}, true,
+	{"github.com/jackc/pgx", []string{"writer/postgres/...", "reader/postgres", "internal/connect/pgtable", "internal/proof/apps/...", "bench/..."}, true,
 		"PostgreSQL is written by writer/postgres and read by reader/postgres"},
 	{"github.com/jackc/pglogrepl", []string{"reader/postgres"}, false,
 		"logical replication is followed by reader/postgres"},

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/proof/binarytest"
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
@@ -111,7 +111,7 @@ func (d *database) load(psql, file string) {
 		}
 	}
 	d.run(".", psql, append(args, "--file", file)...)
-	tables, err := pgschema.Schema(d.bounded(), d.dsn, nil)
+	tables, err := pgtable.ReadSchema(d.bounded(), d.dsn, nil)
 	d.must(err)
 	for i := range tables {
 		switch why := tables[i].WhyUnusable(source.OwnerGrid); {

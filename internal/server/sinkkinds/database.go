@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
@@ -19,7 +19,7 @@ func (d Database) Describe(ctx context.Context, names []string) (map[string]tabl
 	if err != nil {
 		return nil, err
 	}
-	tables, err := pgschema.Describe(ctx, dsn, names)
+	tables, err := pgtable.DescribeForStructs(ctx, dsn, names)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
@@ -39,7 +38,7 @@ type Tables struct {
 
 // table is a table with the names that it has in the application.
 type table struct {
-	*pgschema.Table
+	*pgtable.StructTable
 	Space, Type, Variable string
 	Fields                []*field
 	// Notes name what the struct cannot declare.
@@ -54,7 +53,7 @@ type table struct {
 func ValidOwner(owner source.Owner) bool { return ownerNames[owner] != "" }
 
 // ForTables plans an application with a struct for each table that can have one.
-func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
+func ForTables(described []pgtable.StructTable, owner source.Owner) *Tables {
 	app := &Tables{owner: owner}
 	var tableNames []string
 	for i := range described {
@@ -63,7 +62,7 @@ func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
 			app.LeftOut = append(app.LeftOut, problem)
 			continue
 		}
-		app.tables, tableNames = append(app.tables, &table{Table: d}), append(tableNames, d.Name)
+		app.tables, tableNames = append(app.tables, &table{StructTable: d}), append(tableNames, d.Name)
 	}
 	types, variables := names{}, names{}
 	for i, spaceName := range pgtable.SpaceNames(tableNames) {
@@ -82,7 +81,7 @@ func ForTables(described []pgschema.Table, owner source.Owner) *Tables {
 }
 
 // problem says why a table is left out, or returns "".
-func (app *Tables) problem(t *pgschema.Table) string {
+func (app *Tables) problem(t *pgtable.StructTable) string {
 	switch {
 	case t.WhyUnusable(app.owner) != "":
 		return t.WhyUnusable(app.owner)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 )
@@ -26,7 +26,7 @@ CREATE TABLE users (id int PRIMARY KEY, password text NOT NULL, "resetToken" tex
 UPDATE pg_class SET reltuples = 2e6 WHERE relname = 'old_orders'`); err != nil {
 		t.Fatal(err)
 	}
-	described, err := pgschema.Schema(t.Context(), server.DSN("postgres"), nil)
+	described, err := pgtable.ReadSchema(t.Context(), server.DSN("postgres"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

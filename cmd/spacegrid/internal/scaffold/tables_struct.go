@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
 
@@ -25,8 +25,7 @@ const originalType = "grid.Original"
 type field struct {
 	Name, Type string
 	column     *tablefit.Column
-	detail     *pgschema.Detail
-	dimensions int // of an array, as it was declared
+	detail     *pgtable.Detail
 	key        bool
 	options    []string
 	references bool
@@ -86,16 +85,13 @@ func (t *table) addFields() {
 			continue
 		}
 		f := &field{Name: taken.unique(goName(name)), column: &t.Columns[i], detail: &t.Details[i], key: slices.Contains(t.Key, name)}
-		if i < len(t.Dimensions) {
-			f.dimensions = t.Dimensions[i]
-		}
 		f.setRole(name == drawn)
 		f.setType()
 		if t.Fields = append(t.Fields, f); f.key && f.detail.Computed && name != drawn {
 			t.Notes = append(t.Notes, fmt.Sprintf("The grid does not draw the default of the key column %s, so give it a value.", name))
 		}
 	}
-	t.Fields = append(t.Fields, &field{Name: taken.unique("Original"), Type: originalType, column: &tablefit.Column{}, detail: &pgschema.Detail{}})
+	t.Fields = append(t.Fields, &field{Name: taken.unique("Original"), Type: originalType, column: &tablefit.Column{}, detail: &pgtable.Detail{}})
 }
 
 // drawnColumn returns the key column whose zero the grid draws, or "": the first with a sequence, or else a UUID with a default.
@@ -132,7 +128,7 @@ func (f *field) setType() {
 	zeroIsValue := true
 	switch {
 	case c.Array:
-		goType = strings.Repeat("[]", max(f.dimensions-1, 0)) + goType
+		goType = strings.Repeat("[]", max(f.detail.Dimensions-1, 0)) + goType
 	case c.Kind == tablefit.Decimal && f.key: // a key keeps its trailing zeros
 		goType, option = "string", ""
 	case c.Kind == tablefit.Decimal && d.Precision > 0:
@@ -214,9 +210,9 @@ func (t *table) addForeignKeys(all []*table) {
 			}
 			f.options, f.references = append(f.options, option), true
 		}
-		if fk.Cascade {
+		if fk.OnDelete == "c" {
 			fields[0].options = append(fields[0].options, "ondelete=cascade")
-		} else if fk.SetNull {
+		} else if fk.OnDelete == "n" {
 			fields[0].options = append(fields[0].options, "ondelete=setnull")
 		}
 	}

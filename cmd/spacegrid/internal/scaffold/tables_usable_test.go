@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spacegrid/spacegrid/internal/connect/pgschema"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
@@ -28,7 +28,7 @@ func TestTablesAreThoseOfAPlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	described, err := pgschema.Schema(t.Context(), server.DSN("postgres"), nil)
+	described, err := pgtable.ReadSchema(t.Context(), server.DSN("postgres"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,35 +1,13 @@
-package pgschema
+package pgtable
 
 import (
-	"context"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
-
-const (
-	foreignKeysQuery = `
-SELECT conname::text, confrelid,
-	ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(num, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = num ORDER BY at),
-	ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(num, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = num ORDER BY at),
-	confdeltype = 'c', confdeltype = 'n'
-FROM pg_constraint WHERE conrelid = $1 AND contype = 'f' AND conparentid = 0 ORDER BY conname`
-
-	checksQuery = `SELECT conname::text, pg_get_expr(conbin, conrelid), '' FROM pg_constraint WHERE conrelid = $1 AND contype = 'c' ORDER BY conname`
-)
-
-// ForeignKey is a foreign key of a table.
-type ForeignKey struct {
-	Name                   string
-	Parent                 uint32 // the OID of a table
-	Columns, ParentColumns []string
-	Cascade, SetNull       bool // on delete
-}
 
 // Check is a CHECK constraint of a table.
 type Check struct {
@@ -38,38 +16,21 @@ type Check struct {
 	Condition string
 }
 
-func (t *Table) readConstraints(ctx context.Context, conn *pgx.Conn) (err error) {
-	if t.Problem != "" {
-		return nil
-	}
-	if t.ForeignKeys, err = collect(ctx, conn, pgx.RowToStructByPos[ForeignKey], foreignKeysQuery, t.OID); err != nil {
-		return err
-	}
-	if err := t.readStructDetails(ctx, conn); err != nil {
-		return err
-	}
-	t.Checks, err = collect(ctx, conn, pgx.RowToStructByPos[Check], checksQuery, t.OID)
-	for i := range t.Checks {
-		t.Checks[i].Condition = t.translate(t.Checks[i].SQL)
-	}
-	return err
-}
-
 var (
 	// These match what pg_get_expr makes of constants, of a varchar that is compared as text, and of IN.
 	numberCast = regexp.MustCompile(`(?:\((\d+(?:\.\d+)?)\)|'(-?\d+(?:\.\d+)?)')::(?:numeric|integer|bigint|smallint)\b`)
 	textCast   = regexp.MustCompile(`(?:\((\w+)\)|('[\w -]*'))::(?:text|character varying)\b`)
 	anyOf      = regexp.MustCompile(`= ANY \(\(?ARRAY\[([^\]]*)\](?:\)::text\[\])?\)`)
 	// comparison matches one test of a column, which pg_get_expr always puts in parentheses.
-	comparison = regexp.MustCompile(`\(([a-z_]\w*) (?:(=|<>|<=|>=|<|>) (` + constant + `|[a-z_]\w*)|in \((` + constant + `)(?:, (?:` + constant + `))*\)|IS (?:NOT )?NULL)\)`)
+	comparison = regexp.MustCompile(`\(([a-z_]\w*) (?:(=|<>|<=|>=|<|>) (` + checkConstant + `|[a-z_]\w*)|in \((` + checkConstant + `)(?:, (?:` + checkConstant + `))*\)|IS (?:NOT )?NULL)\)`)
 	connective = regexp.MustCompile(`^(?:[() ]|AND|OR)*$`)
 )
 
-const constant = `-?\d+(?:\.\d+)?|'[\w -]*'`
+const checkConstant = `-?\d+(?:\.\d+)?|'[\w -]*'`
 
 // translate returns a check as a filter if it only joins simple comparisons by AND and OR, and otherwise "". Numbers and
 // times may be ordered, and text only tested for equality, since its order depends on a collation.
-func (t *Table) translate(sql string) string {
+func (t *StructTable) translate(sql string) string {
 	text := numberCast.ReplaceAllString(sql, "$1$2")
 	text = anyOf.ReplaceAllString(textCast.ReplaceAllString(text, "$1$2"), "in ($1)")
 	for _, m := range comparison.FindAllStringSubmatch(text, -1) {
@@ -85,7 +46,7 @@ func (t *Table) translate(sql string) string {
 
 // comparesAlike reports whether the grid compares a column with an operand as the database does. The operand is empty in a
 // test for null, and the operator also in a test for membership.
-func (t *Table) comparesAlike(c *tablefit.Column, operator, operand string) bool {
+func (t *StructTable) comparesAlike(c *tablefit.Column, operator, operand string) bool {
 	switch other := t.Column(operand); {
 	case c == nil || c.Kind == "":
 		return false

@@ -1,6 +1,4 @@
-// Package pgschema reads the tables of a PostgreSQL database for Go structs: to compare a struct with its table, and to write one.
-// It reads only the catalog, through a connection that lasts for one call.
-package pgschema
+package pgtable
 
 import (
 	"cmp"
@@ -14,56 +12,39 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
-	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/entry/tablefit"
 )
 
-// connectTimeout applies unless the connection string has its own. A member whose database is away starts this much later.
-const connectTimeout = 3 * time.Second
+// structConnectTimeout applies unless the connection string has its own. A member whose database is away starts this much later.
+const structConnectTimeout = 3 * time.Second
 
-const (
-	// detailsQuery has what pgtable.Describe lacks for each column of the table $1: whether it takes its values from a
-	// sequence, the labels of its enum, and the length of its varchar.
-	detailsQuery = `
+// detailsQuery has what Describe lacks for each column of the table $1: whether it takes its values from a
+// sequence, the labels of its enum, the length of its varchar, and the dimensions of its array.
+const detailsQuery = `
 SELECT attname::text, attidentity <> '' OR coalesce(pg_get_expr(adbin, adrelid) ~ '^nextval\(''.*''::regclass\)$', false),
 	ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid IN (atttypid, typbasetype) ORDER BY enumsortorder),
-	CASE WHEN atttypid IN ('varchar'::regtype, 'bpchar'::regtype) THEN greatest(atttypmod - 4, 0) ELSE 0 END, typnotnull
+	CASE WHEN atttypid IN ('varchar'::regtype, 'bpchar'::regtype) THEN greatest(atttypmod - 4, 0) ELSE 0 END, typnotnull, attndims::int
 FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
 WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
 
-	// rowsQuery estimates the rows of the table $1 and its partitions. The counter covers one that was never analyzed.
-	rowsQuery = `
-WITH RECURSIVE tree(oid) AS (SELECT $1::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)
-SELECT coalesce(sum(greatest(reltuples::bigint, pg_stat_get_live_tuples(oid))), 0)::bigint FROM tree JOIN pg_class USING (oid) WHERE relkind = 'r'`
-
-	// listQuery lists the tables and views of users, without partitions, each as pgtable.ParseName reads it.
-	listQuery = `
-SELECT CASE WHEN relname ~ '[."]' OR nspname ~ '[."]' THEN format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""'))
-	WHEN pg_table_is_visible(c.oid) THEN relname::text ELSE nspname || '.' || relname END
-FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND NOT relispartition AND nspname !~ '^pg_' AND nspname NOT IN ('information_schema', 'spacegrid')
-	AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')
-ORDER BY NOT pg_table_is_visible(c.oid), nspname, relname`
-)
-
-// Table is a table with all that the tags of a struct can declare.
-type Table struct {
+// StructTable is a table with all that the tags of a struct can declare.
+type StructTable struct {
 	tablefit.Table
 	// Name is the one that it was asked for by.
 	Name string
 	OID  uint32
 	// Details has an item for each of Columns.
 	Details []Detail
-	Indexes []pgtable.Index
-	// Only Schema sets these.
-	ForeignKeys []ForeignKey
+	Indexes []Index
+	// Only ReadSchema sets these.
+	ForeignKeys []ForeignKeyFacts
 	Checks      []Check
-	StructDetails
+	Untagged    []UntaggedIndex
 	// Rows is the estimate of the table's statistics.
 	Rows int64
 
-	described *pgtable.Table
-	storage   pgtable.Storage
+	described *Table
+	storage   Storage
 }
 
 // Detail is what a tablefit.Column leaves out.
@@ -74,32 +55,15 @@ type Detail struct {
 	// Length limits a text, and Precision and Scale a decimal. 0 is no limit.
 	Length, Precision, Scale int
 	Labels                   []string // of an enum
+	// Dimensions is as declared, which the values of an array need not follow.
+	Dimensions int
 }
 
-// Describe returns the tables of some names, in their order. One that no space can hold, or that does not exist, has a Problem.
-// An error means that the database has not answered.
-func Describe(ctx context.Context, dsn string, names []string) (tables []Table, err error) {
+// DescribeForStructs returns the tables of some names, in their order, through a connection that lasts for the call. One that no
+// space can hold, or that does not exist, has a Problem. An error means that the database has not answered.
+func DescribeForStructs(ctx context.Context, dsn string, names []string) (tables []StructTable, err error) {
 	err = connected(ctx, dsn, func(conn *pgx.Conn) error {
 		tables, err = describeAll(ctx, conn, names)
-		return err
-	})
-	return tables, err
-}
-
-// Schema is Describe with foreign keys, checks and sizes. Without names, it returns all tables and views of the database.
-func Schema(ctx context.Context, dsn string, names []string) (tables []Table, err error) {
-	err = connected(ctx, dsn, func(conn *pgx.Conn) error {
-		if len(names) == 0 {
-			if names, err = collect(ctx, conn, pgx.RowTo[string], listQuery); err != nil {
-				return err
-			}
-		}
-		tables, err = describeAll(ctx, conn, names)
-		for i := 0; err == nil && i < len(tables); i++ {
-			if err = cmp.Or(tables[i].readStorage(ctx, conn), tables[i].readConstraints(ctx, conn)); err == nil {
-				err = conn.QueryRow(ctx, rowsQuery, tables[i].OID).Scan(&tables[i].Rows)
-			}
-		}
 		return err
 	})
 	return tables, err
@@ -111,7 +75,7 @@ func connected(ctx context.Context, dsn string, use func(*pgx.Conn) error) error
 	if err != nil {
 		return errors.New("the connection string cannot be read; it is a URL postgres://user@host/database, or words such as host=… dbname=…")
 	}
-	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, structConnectTimeout)
 	config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // named statements do not survive a pooler
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	for name := range config.RuntimeParams {
@@ -130,16 +94,8 @@ func connected(ctx context.Context, dsn string, use func(*pgx.Conn) error) error
 	return nil
 }
 
-func collect[T any](ctx context.Context, conn *pgx.Conn, scan pgx.RowToFunc[T], query string, args ...any) ([]T, error) {
-	rows, err := conn.Query(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, scan)
-}
-
-func describeAll(ctx context.Context, conn *pgx.Conn, names []string) ([]Table, error) {
-	tables := make([]Table, len(names))
+func describeAll(ctx context.Context, conn *pgx.Conn, names []string) ([]StructTable, error) {
+	tables := make([]StructTable, len(names))
 	for i, name := range names {
 		tables[i].Name = name
 		if err := tables[i].read(ctx, conn); err != nil {
@@ -149,11 +105,11 @@ func describeAll(ctx context.Context, conn *pgx.Conn, names []string) ([]Table, 
 	return tables, nil
 }
 
-func (t *Table) read(ctx context.Context, conn *pgx.Conn) error {
-	_, malformed := pgtable.ParseName(t.Name)
-	described, err := pgtable.Describe(ctx, conn, t.Name)
+func (t *StructTable) read(ctx context.Context, conn *pgx.Conn) error {
+	_, malformed := ParseName(t.Name)
+	described, err := Describe(ctx, conn, t.Name)
 	switch {
-	case malformed != nil, errors.Is(err, pgtable.ErrNoTable):
+	case malformed != nil, errors.Is(err, ErrNoTable):
 		t.Problem = err.Error()
 	case err != nil:
 		return err
@@ -169,15 +125,16 @@ func (t *Table) read(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-func (t *Table) readColumns(ctx context.Context, conn *pgx.Conn, described *pgtable.Table) error {
+func (t *StructTable) readColumns(ctx context.Context, conn *pgx.Conn, described *Table) error {
 	type details struct {
 		Name          string
 		Sequence      bool
 		Labels        []string
 		Length        int
 		DomainNotNull bool
+		Dimensions    int
 	}
-	all, err := collect(ctx, conn, pgx.RowToStructByPos[details], detailsQuery, described.OID)
+	all, err := collect[details](ctx, conn, detailsQuery, described.OID)
 	if err != nil {
 		return err
 	}
@@ -191,7 +148,7 @@ func (t *Table) readColumns(ctx context.Context, conn *pgx.Conn, described *pgta
 		field, column := c.Type.Field(c.Name), columnOf(c)
 		d := Detail{
 			NotNull: c.NotNull || more.DomainNotNull, Computed: c.Default || c.Generated,
-			Length: more.Length, Precision: int(field.Precision), Scale: int(field.Scale), Labels: more.Labels,
+			Length: more.Length, Precision: int(field.Precision), Scale: int(field.Scale), Labels: more.Labels, Dimensions: more.Dimensions,
 		}
 		column.Required, column.Sequence = d.NotNull && !d.Computed, more.Sequence
 		t.Columns, t.Details = append(t.Columns, column), append(t.Details, d)
@@ -200,7 +157,7 @@ func (t *Table) readColumns(ctx context.Context, conn *pgx.Conn, described *pgta
 }
 
 // columnOf classifies a column by its base type.
-func columnOf(c *pgtable.Column) tablefit.Column {
+func columnOf(c *Column) tablefit.Column {
 	column := tablefit.Column{Name: c.Name, Type: c.Type.Name}
 	if !c.Type.Supported() || !c.CanSelect {
 		return column
@@ -219,7 +176,7 @@ func columnOf(c *pgtable.Column) tablefit.Column {
 }
 
 // holdsIntegers reports whether the grid has the values of a numeric, or the elements of an array of them, as integers.
-func holdsIntegers(t *pgtable.Type, array bool) bool {
+func holdsIntegers(t *Type, array bool) bool {
 	if !array {
 		return t.Field("").Type == predicate.Int
 	}
@@ -227,9 +184,6 @@ func holdsIntegers(t *pgtable.Type, array bool) bool {
 	_, err := fmt.Sscanf(t.Name, "numeric(%d,0)", &precision)
 	return err == nil && precision <= maxIntegerDigits
 }
-
-// maxIntegerDigits is the precision up to which every whole numeric fits an int64.
-const maxIntegerDigits = 18
 
 // classes has the types that are not kept as their text, by the name of their base type.
 var classes = map[string]struct {
