@@ -52,7 +52,7 @@ func (db *database) computedColumns(ctx context.Context, t *table) (names []stri
 	}
 	triggers, err := db.triggersOf(ctx, t)
 	for _, x := range triggers {
-		names = append(names, x.columnsSet(t)...)
+		names = append(names, t.columnsSetBy(&x)...)
 	}
 	return names, err
 }

@@ -143,7 +143,7 @@ func (t *constrainedTable) addForeignKey(k *pgtable.ForeignKeyFacts, parent *con
 		if parent.isKey(x) {
 			order = parent.keyColumns()
 		}
-		action := map[string]space.DeleteAction{"c": space.Cascade, "n": space.SetNull}[k.OnDelete]
+		action := map[pgtable.Action]space.DeleteAction{pgtable.Cascade: space.Cascade, pgtable.SetNull: space.SetNull}[k.OnDelete]
 		c.Rule = &space.Constraint{Name: k.Name, Kind: space.ForeignKey, Parent: parent.Space, ParentFields: order, OnDelete: action}
 		for _, name := range order {
 			c.Rule.Fields = append(c.Rule.Fields, k.Columns[slices.Index(k.ParentColumns, name)])
@@ -176,7 +176,7 @@ func (t *constrainedTable) whyNoParent(k *pgtable.ForeignKeyFacts) string {
 		return fmt.Sprintf("%s lacks constraints: true", t)
 	case t.beforeDelete != "":
 		return t.beforeDelete
-	case k.OnUpdate && !t.isKey(x):
+	case k.OnUpdate.Changes() && !t.isKey(x):
 		return "it has an action ON UPDATE of columns outside the key"
 	default:
 		return cmp.Or(t.unique(x).Unchecked, t.whyNotKnown(x.Columns()))
@@ -190,13 +190,13 @@ func (t *constrainedTable) whyNoChild(k *pgtable.ForeignKeyFacts, parent *constr
 		return why
 	case k.MatchFull && len(k.Columns) > 1:
 		return "it is MATCH FULL"
-	case k.OnDelete == "d":
+	case k.OnDelete == pgtable.SetDefault:
 		return "it is ON DELETE SET DEFAULT"
-	case k.OnDelete == "n" && k.SetsSome:
+	case k.OnDelete == pgtable.SetNull && k.SetsSome:
 		return "it sets only some of its columns to null"
-	case k.OnDelete == "n" && slices.ContainsFunc(k.Columns, func(name string) bool { return slices.Contains(fixed, name) }):
+	case k.OnDelete == pgtable.SetNull && slices.ContainsFunc(k.Columns, func(name string) bool { return slices.Contains(fixed, name) }):
 		return "it sets a column to null that the grid cannot update"
-	case k.OnDelete == "c" && t.beforeDelete != "":
+	case k.OnDelete == pgtable.Cascade && t.beforeDelete != "":
 		return t.beforeDelete
 	}
 	for i, name := range k.Columns {

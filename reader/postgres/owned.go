@@ -146,8 +146,8 @@ func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedT
 func (db *database) triggeredColumns(ctx context.Context, t *table, owned *source.OwnedTable) (names []string, err error) {
 	triggers, err := db.triggersOf(ctx, t)
 	for i := range triggers {
-		if x := &triggers[i]; x.Own && !x.writesOnlyOtherTables(t) {
-			names, owned.Triggers = append(names, x.columnsSet(t)...), true
+		if x := &triggers[i]; x.Own && !writesOnlyOtherTables(x, t) {
+			names, owned.Triggers = append(names, t.columnsSetBy(x)...), true
 		}
 	}
 	return names, err

@@ -3,26 +3,12 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
-
-// referencesQuery returns the foreign keys from table $2 to table $1 that have an action on delete, and whose columns the role may read.
-const referencesQuery = `SELECT confdeltype = 'c',
-	ARRAY(SELECT quote_ident(attname) FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
-	ARRAY(SELECT quote_ident(attname) FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at)
-FROM pg_constraint WHERE contype = 'f' AND confrelid = to_regclass($1) AND conrelid = to_regclass($2) AND confdeltype IN ('c', 'n', 'd')
-	AND (SELECT bool_and(has_column_privilege(confrelid, n, 'SELECT')) FROM unnest(confkey) n)
-	AND (SELECT bool_and(has_column_privilege(conrelid, n, 'SELECT')) FROM unnest(conkey) n)`
-
-// reference is a row of referencesQuery. The names of its columns are quoted.
-type reference struct {
-	Deletes               bool
-	Referenced, Referring []string
-}
 
 var _ source.Cascader = (*database)(nil)
 
@@ -54,11 +40,8 @@ func (db *database) Referrers(ctx context.Context, index int, keys [][]byte) (al
 
 // referrersIn is Referrers for one table. It leaves Referrer.Table zero.
 func (db *database) referrersIn(ctx context.Context, parent, child *table, keys [][]byte) (found []source.Referrer, err error) {
-	rows, err := db.pool.Query(ctx, referencesQuery, parent.quoted, child.quoted)
-	if err != nil {
-		return nil, err
-	}
-	references, err := pgx.CollectRows(rows, pgx.RowToStructByPos[reference])
+	references, err := pgtable.ForeignKeysBetween(ctx, db.pool, child.quoted, parent.quoted)
+	references = slices.DeleteFunc(references, func(k pgtable.ForeignKeyFacts) bool { return !k.OnDelete.Changes() || !k.CanSelect })
 	if err != nil || len(references) == 0 {
 		return nil, err
 	}
@@ -68,16 +51,12 @@ func (db *database) referrersIn(ctx context.Context, parent, child *table, keys 
 			parsed = append(parsed, columns)
 		}
 	}
-	var names []string
-	for _, name := range parent.keyColumns() {
-		names = append(names, quote(name))
-	}
 	for _, r := range references {
-		query := fmt.Sprintf("%s AND (%s) IN (SELECT %s FROM %s WHERE (%s) IN (%s))", child.selectRows(), strings.Join(r.Referring, ", "),
-			strings.Join(r.Referenced, ", "), parent.quoted, strings.Join(names, ", "), parent.selectKeys())
+		query := fmt.Sprintf("%s AND (%s) IN (SELECT %s FROM %s WHERE (%s) IN (%s))", child.selectRows(), quoteAll(r.Columns),
+			quoteAll(r.ParentColumns), parent.quoted, quoteAll(parent.keyColumns()), parent.selectKeys())
 		err := db.queryKeys(ctx, parent, query, parsed, func(columns [][]byte) {
 			if key, err := child.codec.AppendKey(nil, columns); err == nil { // otherwise it has no entry
-				found = append(found, source.Referrer{Key: key, Deleted: r.Deletes})
+				found = append(found, source.Referrer{Key: key, Deleted: r.OnDelete == pgtable.Cascade})
 			}
 		})
 		if err != nil {
@@ -85,4 +64,13 @@ func (db *database) referrersIn(ctx context.Context, parent, child *table, keys 
 		}
 	}
 	return found, nil
+}
+
+// quoteAll returns names as a list in SQL.
+func quoteAll(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = quote(name)
+	}
+	return strings.Join(quoted, ", ")
 }

@@ -18,9 +18,8 @@ import (
 // outdatedQuery returns a table of $1 that does not have its version in $2, or an empty text. It also reports whether a
 // table of $3 has a trigger, or one of $4 a rule, and reads overwrittenSetting.
 // It hides its arrays from the planner as traitsStamp does.
-const outdatedQuery = `SELECT coalesce(min(name), ''),
-		EXISTS (SELECT FROM pg_trigger WHERE tgrelid IN (SELECT unnest((SELECT $3::oid[]))) AND NOT tgisinternal AND tgenabled <> 'D')
-		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ((SELECT $4::oid[])::oid[]) AND relhasrules),
+var outdatedQuery = `SELECT coalesce(min(name), ''),
+		` + pgtable.HasTriggersOrRules("$3", "$4") + `,
 		coalesce(current_setting('` + overwrittenSetting + `', true), '')
 	FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[])) AS tables(name, version) WHERE version <> ` + pgtable.ColumnsVersion
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	reader "github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -84,10 +85,10 @@ func (o *orderedSession) reachedEarlier(steps []*step) (reached []*step, _ error
 }
 
 // clearingKeys returns the foreign keys of a table whose columns the sink's deletes can set.
-func (o *orderedSession) clearingKeys(l *layout) (keys []*foreignKey) {
+func (o *orderedSession) clearingKeys(l *layout) (keys []*pgtable.ForeignKeyFacts) {
 	for _, from := range o.layouts() {
 		for i := range from.traits.paths {
-			if p := &from.traits.paths[i]; p.to == l && !p.last().deletes() && !slices.Contains(keys, p.last()) {
+			if p := &from.traits.paths[i]; p.to == l && !p.deletes() && !slices.Contains(keys, p.last()) {
 				keys = append(keys, p.last())
 			}
 		}
@@ -96,22 +97,22 @@ func (o *orderedSession) clearingKeys(l *layout) (keys []*foreignKey) {
 }
 
 // lostToReplacedParent reports whether the row of a step lacks its entry's reference by a foreign key, although that parent exists.
-func (o *orderedSession) lostToReplacedParent(s *step, k *foreignKey) (bool, error) {
+func (o *orderedSession) lostToReplacedParent(s *step, k *pgtable.ForeignKeyFacts) (bool, error) {
 	row, err := o.encodeMigrated(&step{item: s.item, kind: stepUpsert, layout: s.layout}, false)
 	if err != nil {
 		return false, err
 	}
 	var params [][]byte
 	var terms []string
-	for i, name := range k.Referring {
+	for i, name := range k.Columns {
 		at := slices.IndexFunc(s.layout.columns, func(c layoutColumn) bool { return c.name == name })
 		if at < 0 || row.values[at] == nil {
 			return false, nil
 		}
 		params = append(params, row.values[at])
-		terms = append(terms, fmt.Sprintf("t.%s = $%d::text::%s", quote(k.Referenced[i]), i+1, s.layout.columns[at].catalog.Type.Cast))
+		terms = append(terms, fmt.Sprintf("t.%s = $%d::text::%s", quote(k.ParentColumns[i]), i+1, s.layout.columns[at].catalog.Type.Cast))
 	}
-	if lost, err := o.rowDiffers(row, func(c *layoutColumn) bool { return slices.Contains(k.Referring, c.name) }); err != nil || !lost {
+	if lost, err := o.rowDiffers(row, func(c *layoutColumn) bool { return slices.Contains(k.Columns, c.name) }); err != nil || !lost {
 		return false, err
 	}
 	var parent string

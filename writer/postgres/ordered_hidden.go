@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // errTrialInserted rolls back a trial insert.
@@ -78,14 +79,8 @@ func (o *orderedSession) checkHidden(s *step, steps []step) error {
 			deleted = append(deleted, steps[i].layout.traits.family...)
 		}
 	}
-	var reached bool
-	if err := o.tx.QueryRow(o.ctx, clearsReferenceQuery, deleted, s.layout.traits.family).Scan(&reached); err != nil || !reached {
+	if reached, err := pgtable.ClearsReference(o.ctx, o.tx, deleted, s.layout.traits.family); err != nil || !reached {
 		return err
 	}
 	return &stepError{s, 1, errHiddenReference}
 }
-
-// clearsReferenceQuery reports whether a delete from the tables $1, with its cascades, can set a reference in one of the tables $2.
-const clearsReferenceQuery = `WITH RECURSIVE deleted AS (
-		SELECT oid FROM unnest($1::oid[]) oid UNION SELECT conrelid FROM deleted d JOIN pg_constraint ON confrelid = d.oid AND confdeltype = 'c'
-	) SELECT EXISTS (SELECT FROM deleted d JOIN pg_constraint ON confrelid = d.oid AND confdeltype IN ('n', 'd') WHERE conrelid = ANY ($2))`

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	reader "github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 )
@@ -22,34 +23,18 @@ const (
 	// maxReached bounds the rows that one run follows, and maxPaths the paths from one table. A cascade beyond them is only counted.
 	maxReached = 1 << 20
 	maxPaths   = 256
-
-	// actionsQuery returns the foreign keys with an action on delete, whose columns the role may read.
-	actionsQuery = `SELECT confrelid, conrelid, conrelid::regclass::text, confdeltype::text,
-			ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
-			ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at)
-		FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND confdeltype IN ('c', 'n', 'd') AND has_schema_privilege(connamespace, 'USAGE')
-			AND (SELECT bool_and(has_column_privilege(confrelid, n, 'SELECT')) FROM unnest(confkey) n)
-			AND (SELECT bool_and(has_column_privilege(conrelid, n, 'SELECT')) FROM unnest(conkey) n)
-		ORDER BY oid`
 )
-
-// foreignKey is a row of actionsQuery.
-type foreignKey struct {
-	Parent, Child         uint32
-	Table                 string // the child's name in SQL
-	Action                string
-	Referenced, Referring []string
-}
-
-func (k *foreignKey) deletes() bool { return k.Action == "c" }
 
 // cascadePath leads from one mapped table to another, through cascades in tables that are not mapped.
 type cascadePath struct {
-	keys []*foreignKey
+	keys []*pgtable.ForeignKeyFacts
 	to   *layout
 }
 
-func (p *cascadePath) last() *foreignKey { return p.keys[len(p.keys)-1] }
+func (p *cascadePath) last() *pgtable.ForeignKeyFacts { return p.keys[len(p.keys)-1] }
+
+// deletes reports whether the rows at its end are deleted. Otherwise they lose a reference.
+func (p *cascadePath) deletes() bool { return p.last().OnDelete == pgtable.Cascade }
 
 // readCascadePaths completes the traits of a reader's tables.
 func (c *catalog) readCascadePaths(ctx context.Context, tx pgx.Tx) error {
@@ -62,11 +47,8 @@ func (c *catalog) readCascadePaths(ctx context.Context, tx pgx.Tx) error {
 	if !slices.ContainsFunc(c.layouts(), func(l *layout) bool { return mapped[l.oid] != nil && l.traits.acted() }) {
 		return nil
 	}
-	rows, err := tx.Query(ctx, actionsQuery)
-	if err != nil {
-		return err
-	}
-	keys, err := pgx.CollectRows(rows, pgx.RowToAddrOfStructByPos[foreignKey])
+	keys, err := pgtable.ForeignKeysActingOnDelete(ctx, tx)
+	keys = slices.DeleteFunc(keys, func(k pgtable.ForeignKeyFacts) bool { return !k.CanSelect || !k.CanUseSchema })
 	for _, l := range mapped {
 		l.traits.paths = cascadePaths(l.oid, keys, mapped)
 	}
@@ -74,18 +56,18 @@ func (c *catalog) readCascadePaths(ctx context.Context, tx pgx.Tx) error {
 }
 
 // cascadePaths is a breadth-first search, in which no path uses a foreign key twice.
-func cascadePaths(from uint32, keys []*foreignKey, mapped map[uint32]*layout) (paths []cascadePath) {
-	for queue, steps := [][]*foreignKey{nil}, 0; len(queue) > 0 && steps < maxPaths; queue, steps = queue[1:], steps+1 {
+func cascadePaths(from uint32, keys []pgtable.ForeignKeyFacts, mapped map[uint32]*layout) (paths []cascadePath) {
+	for queue, steps := [][]*pgtable.ForeignKeyFacts{nil}, 0; len(queue) > 0 && steps < maxPaths; queue, steps = queue[1:], steps+1 {
 		before, table := queue[0], from
 		if len(before) > 0 {
-			table = before[len(before)-1].Child
+			table = before[len(before)-1].Table
 		}
-		for _, k := range keys {
-			switch {
+		for i := range keys {
+			switch k := &keys[i]; {
 			case k.Parent != table || slices.Contains(before, k):
-			case mapped[k.Child] != nil:
-				paths = append(paths, cascadePath{append(slices.Clip(before), k), mapped[k.Child]})
-			case k.deletes():
+			case mapped[k.Table] != nil:
+				paths = append(paths, cascadePath{append(slices.Clip(before), k), mapped[k.Table]})
+			case k.OnDelete == pgtable.Cascade:
 				queue = append(queue, append(slices.Clip(before), k))
 			}
 		}
@@ -98,7 +80,7 @@ func (p *cascadePath) query(from *layout, keys [][]byte) query {
 	params, table, match := from.keyTable(keys)
 	rows := fmt.Sprintf("%s JOIN %s t ON %s", table, from.table.quoted(), match)
 	for _, k := range p.keys {
-		rows = fmt.Sprintf("%s t WHERE (%s) IN (SELECT %s FROM %s)", k.Table, columnsOfT(k.Referring), columnsOfT(k.Referenced), rows)
+		rows = fmt.Sprintf("%s t WHERE (%s) IN (SELECT %s FROM %s)", k.TableSQL, columnsOfT(k.Columns), columnsOfT(k.ParentColumns), rows)
 	}
 	return query{"SELECT " + p.to.keySelection() + " FROM " + rows, params, allBinary}
 }
@@ -129,7 +111,7 @@ func (o *orderedSession) reachableRows(txns [][]step) ([]*step, error) {
 			to := paths[i].to
 			if key := to.keyOf(values); key != nil && len(rows) < maxReached {
 				s := keyStep(to, key)
-				if rows = append(rows, s); paths[i].last().deletes() && len(to.traits.paths) > 0 && !followed[s.row()] {
+				if rows = append(rows, s); paths[i].deletes() && len(to.traits.paths) > 0 && !followed[s.row()] {
 					seeds[to], followed[s.row()] = append(seeds[to], key), true
 				}
 			}

@@ -10,17 +10,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // A rejection follows references. The database cannot see to that, because another writer's row may have the value that a
 // rejected transaction has given to an entry. So the record of that entry keeps the digests of the values to which foreign
 // keys can refer, and a write that sets a reference to one of them is rejected too.
-
-// referencesQuery returns the foreign keys among the tables $1.
-const referencesQuery = `SELECT confrelid, conrelid, '', '',
-		ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
-		ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at)
-	FROM pg_constraint WHERE contype = 'f' AND conrelid = ANY ($1) AND confrelid = ANY ($1) ORDER BY oid`
 
 // reference is a foreign key between two mapped tables. It has the positions of its columns in each.
 type reference struct {
@@ -37,19 +32,15 @@ func (c *catalog) readReferences(ctx context.Context, tx pgx.Tx) error {
 	for _, l := range c.layouts() {
 		mapped[l.oid] = l
 	}
-	rows, err := tx.Query(ctx, referencesQuery, c.oids())
-	if err != nil {
-		return err
-	}
-	keys, err := pgx.CollectRows(rows, pgx.RowToStructByPos[foreignKey])
+	keys, err := pgtable.ForeignKeysFrom(ctx, tx, c.oids()...)
 	for _, k := range keys {
-		parent, child := mapped[k.Parent], mapped[k.Child]
-		if parent.existing == nil || child.existing == nil {
+		parent, child := mapped[k.Parent], mapped[k.Table]
+		if parent == nil || parent.existing == nil || child.existing == nil {
 			continue
 		}
 		r := reference{parent: parent}
-		for i := range k.Referenced {
-			r.referenced, r.referring = append(r.referenced, parent.columnNamed(k.Referenced[i])), append(r.referring, child.columnNamed(k.Referring[i]))
+		for i := range k.ParentColumns {
+			r.referenced, r.referring = append(r.referenced, parent.columnNamed(k.ParentColumns[i])), append(r.referring, child.columnNamed(k.Columns[i]))
 		}
 		if !slices.Contains(r.referenced, -1) && !slices.Contains(r.referring, -1) {
 			child.traits.outgoing, parent.traits.incoming = append(child.traits.outgoing, r), append(parent.traits.incoming, r)

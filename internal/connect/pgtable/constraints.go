@@ -89,28 +89,6 @@ SELECT root, indexrelid, relname::text, (SELECT amname::text FROM pg_am WHERE oi
 FROM family JOIN pg_index i ON indrelid = member JOIN pg_class c ON c.oid = indexrelid
 WHERE member = root OR NOT relispartition ORDER BY 1, NOT indisprimary, 3`
 
-	// A foreign key has a copy for each partition on either side, which is left out unless that partition is all that the caller has.
-	foreignKeysQuery = `
-SELECT conrelid, confrelid, conindid, conname::text, (SELECT relname::text FROM pg_class WHERE oid = conrelid), (SELECT relname::text FROM pg_class WHERE oid = confrelid),
-	ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at),
-	ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
-	convalidated, confmatchtype = 'f', confupdtype IN ('c', 'n', 'd'), coalesce(NOT to_jsonb(conkey) <@ nullif(to_jsonb(c)->'confdelsetcols', 'null'), false), confdeltype::text,
-	coalesce((to_jsonb(c)->>'conenforced')::bool, true), conparentid <> 0
-FROM pg_constraint c WHERE contype = 'f' AND (conrelid = ANY ($1) OR confrelid = ANY ($1)) AND NOT EXISTS (
-	SELECT FROM pg_constraint p WHERE p.oid = c.conparentid AND CASE WHEN p.conrelid = c.conrelid THEN c.confrelid ELSE c.conrelid END <> ALL ($1))
-ORDER BY 4, 1`
-
-	// In tgtype, 1 marks a trigger for each row, 2 BEFORE, 4 INSERT, 8 DELETE and 16 UPDATE. A rule's event is 2 for UPDATE, 3 for
-	// INSERT and 4 for DELETE.
-	triggerFactsQuery = family + `
-SELECT DISTINCT root, tgname::text, false, tgtype & 3 = 3, tgtype & 4 <> 0, tgtype & 16 <> 0, tgtype & 8 <> 0, lanname::text, prosrc,
-	encode(tgargs, 'escape'), CASE WHEN tgqual IS NULL THEN '' ELSE substring(pg_get_triggerdef(t.oid) FROM ' WHEN (\(.*\)) EXECUTE ') END
-FROM family JOIN pg_trigger t ON tgrelid = member JOIN pg_proc p ON p.oid = tgfoid JOIN pg_language l ON l.oid = prolang
-WHERE NOT tgisinternal AND tgenabled IN ('O', 'A')
-UNION ALL SELECT root, rulename::text, true, is_instead, ev_type = '3', ev_type = '2', ev_type = '4', '', '', '', ''
-FROM family JOIN pg_rewrite ON ev_class = root AND member = root WHERE ev_enabled IN ('O', 'A')
-ORDER BY 1, 2`
-
 	// A table is complete if it has a default partition, or one for every remainder of its hash. The shares are exact for the
 	// usual moduli, and no rounding hides a missing one.
 	partitionFactsQuery = family + `
@@ -199,30 +177,6 @@ type IndexFacts struct {
 // Columns returns the Parts that are compared.
 func (x *IndexFacts) Columns() []string { return x.Parts[:x.Keys:x.Keys] }
 
-// ForeignKeyFacts is about a foreign key from or to one of the tables.
-type ForeignKeyFacts struct {
-	Table, Parent, Index                 uint32
-	Name, TableName, ParentName          string
-	Columns, ParentColumns               []string
-	Valid, MatchFull, OnUpdate, SetsSome bool
-	OnDelete                             string
-	Enforced                             bool
-	Copy                                 bool // of another, for a partition on either side
-}
-
-// TriggerFacts is about an enabled trigger or rule of a table, or a trigger of one of its partitions.
-type TriggerFacts struct {
-	Table uint32
-	Name  string
-	Rule  bool
-	// Replaces says that it can change or skip the row: it runs before each row, or instead of the statement.
-	Replaces               bool
-	Insert, Update, Delete bool
-	Language, Source       string
-	// Arguments has \000 after each. When is its condition, or empty.
-	Arguments, When string
-}
-
 // PartitionFacts is about a partitioned table, or a partitioned partition of it, that may have no partition for a row.
 type PartitionFacts struct {
 	Table uint32
@@ -241,12 +195,9 @@ type LocalFacts struct {
 }
 
 // ConstraintsVersion returns a text that changes whenever the result of [ReadConstraints] may have. The names are quoted.
-func ConstraintsVersion(ctx context.Context, db Querier, names []string) (string, error) {
-	rows, err := db.Query(ctx, constraintsVersionQuery, names)
-	if err != nil {
-		return "", err
-	}
-	return pgx.CollectOneRow(rows, pgx.RowTo[string])
+func ConstraintsVersion(ctx context.Context, db Querier, names []string) (version string, err error) {
+	err = db.QueryRow(ctx, constraintsVersionQuery, names).Scan(&version)
+	return version, err
 }
 
 // ReadConstraints takes one batch, which is a transaction, for all tables. It takes a second one if they ignore the case of text.

@@ -210,9 +210,10 @@ func (t *table) addForeignKeys(all []*table) {
 			}
 			f.options, f.references = append(f.options, option), true
 		}
-		if fk.OnDelete == "c" {
+		switch fk.OnDelete {
+		case pgtable.Cascade:
 			fields[0].options = append(fields[0].options, "ondelete=cascade")
-		} else if fk.OnDelete == "n" {
+		case pgtable.SetNull:
 			fields[0].options = append(fields[0].options, "ondelete=setnull")
 		}
 	}
