@@ -25,12 +25,7 @@ SELECT current_setting('server_version_num')::int, current_setting('wal_level'),
 	quote_ident(current_user), quote_ident(current_database()), has_database_privilege(current_database(), 'CREATE'),
 	(SELECT rolreplication OR rolsuper FROM pg_roles WHERE rolname = current_user),
 	current_setting('max_replication_slots')::int - (SELECT count(*) FROM pg_replication_slots WHERE slot_name <> $1),
-	to_regnamespace('spacegrid') IS NOT NULL, current_setting('default_transaction_read_only')::bool,
-	coalesce((SELECT has_schema_privilege(n.oid, 'USAGE') AND (has_schema_privilege(n.oid, 'CREATE') OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid))
-		FROM pg_namespace n WHERE nspname = 'spacegrid'), false)`
-
-const rightsQuery = `
-SELECT pg_has_role(relowner, 'USAGE'), has_table_privilege(oid, 'DELETE'), row_security_active(oid) FROM pg_class WHERE oid = $1`
+	to_regnamespace('spacegrid') IS NOT NULL, current_setting('default_transaction_read_only')::bool, ` + pgtable.SinkSchemaUsable
 
 // server describes the database server and the session's role.
 type server struct {
@@ -201,7 +196,7 @@ func (db *database) checkReplication(ctx context.Context, s *server) error {
 }
 
 func (db *database) rightsOn(ctx context.Context, t *table) (r tableRights, err error) {
-	err = db.pool.QueryRow(ctx, rightsQuery, t.codec.Table.OID).Scan(&r.owns, &r.canDelete, &r.rowSecurity)
+	err = db.pool.QueryRow(ctx, pgtable.RightsQuery, t.codec.Table.OID).Scan(&r.owns, &r.canDelete, &r.rowSecurity)
 	return r, err
 }
 

@@ -6,23 +6,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
-
-// sinkSchemasQuery lists the schemas of sinks, as far as the role may look into them.
-const sinkSchemasQuery = `
-SELECT quote_ident(n.nspname) FROM pg_namespace n
-	JOIN pg_class m ON m.relnamespace = n.oid AND m.relname = 'mapped' JOIN pg_attribute a ON a.attrelid = m.oid AND a.attname = 'partition_column'
-	JOIN pg_class s ON s.relnamespace = n.oid AND s.relname = 'sink'
-WHERE has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(m.oid, 'SELECT') AND has_table_privilege(s.oid, 'SELECT') ORDER BY n.nspname`
 
 // claimsQuery lists those of the tables $1 that a sink of the schema %[1]s has claimed, except the sink $2. As in the sink,
 // a claim counts only while its table has the same name.
 const claimsQuery = `
 SELECT m.name, s.name, m.relation FROM %[1]s.mapped m JOIN %[1]s.sink s ON s.id = m.sink
-	JOIN pg_class c ON c.oid = m.relation JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE m.relation IN (SELECT to_regclass(x)::oid FROM unnest($1::text[]) x) AND s.name <> $2
-	AND m.name = quote_ident(n.nspname) || '.' || quote_ident(c.relname) ORDER BY 1`
+	JOIN ` + pgtable.NamedRelations + ` c ON c.oid = m.relation AND c.qualified = m.name
+WHERE m.relation IN (SELECT to_regclass(x)::oid FROM unnest($1::text[]) x) AND s.name <> $2 ORDER BY 1`
 
 const releaseQuery = `DELETE FROM spacegrid.mapped WHERE sink IN (SELECT id FROM spacegrid.sink WHERE name = $1)`
 
@@ -40,7 +33,7 @@ func (db *database) CheckClaims(ctx context.Context, sink string) error {
 		return nil
 	}
 	var schemas []string
-	rows, err := db.pool.Query(ctx, sinkSchemasQuery)
+	rows, err := db.pool.Query(ctx, pgtable.SinkSchemasQuery)
 	if err == nil {
 		schemas, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}

@@ -16,28 +16,11 @@ import (
 // maxDescriptions limits how often one call describes a table that keeps changing.
 const maxDescriptions = 3
 
-// stampQuery returns a text for each table in $1 that changes with every change to its columns.
-const stampQuery = `
-SELECT (SELECT md5(concat(to_regclass(name)::oid, string_agg(' ' || xmin::text, '' ORDER BY attnum)))
-	FROM pg_attribute WHERE attrelid = to_regclass(name) AND attnum > 0)
-FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
-
-// labelledStampQuery is stampQuery with a second text, which changes with the labels of the table's enums.
-const labelledStampQuery = `
-SELECT stamp, coalesce((SELECT md5(string_agg(array_to_string(` + enumLabels + `, ''), '' ORDER BY attnum))
-	FROM pg_attribute a WHERE attrelid = to_regclass(name) AND attnum > 0 AND atttypid >= ` + firstUserOID + `), '')
-FROM ROWS FROM (unnest($1::text[]), unnest(ARRAY(` + stampQuery + `))) WITH ORDINALITY AS tables(name, stamp, at) ORDER BY at`
-
-// firstUserOID is the least OID of a type that is not built in.
-const firstUserOID = "16384"
-
-const numbersQuery = `SELECT attname::text, attnum, attisdropped FROM pg_attribute WHERE attrelid = $1 AND attnum > 0`
-
 // Layouts implements source.Source. It takes one query unless a table has changed.
 func (db *database) Layouts(ctx context.Context) ([]source.Layout, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	stamps, err := queryAll(ctx, db, pgx.RowToStructByPos[struct{ Columns, Labels string }], labelledStampQuery, quotedNames(db.config.Tables))
+	stamps, err := queryAll(ctx, db, pgx.RowToStructByPos[struct{ Columns, Labels string }], pgtable.LabelledStampsQuery, quotedNames(db.config.Tables))
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
@@ -173,7 +156,7 @@ func quotedNames(tables []tableConfig) []string {
 }
 
 func readStamps(ctx context.Context, q pgtable.Querier, tables ...tableConfig) (stamps []string, err error) {
-	rows, err := q.Query(ctx, stampQuery, quotedNames(tables))
+	rows, err := q.Query(ctx, pgtable.ColumnsStampsQuery, quotedNames(tables))
 	if err == nil {
 		stamps, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}
@@ -185,7 +168,7 @@ func readStamps(ctx context.Context, q pgtable.Querier, tables ...tableConfig) (
 
 // readNumbers returns the numbers of a table's columns by name, and those of its dropped columns.
 func readNumbers(ctx context.Context, q pgtable.Querier, oid uint32) (numbers map[string]int, dropped []int, err error) {
-	rows, err := q.Query(ctx, numbersQuery, oid)
+	rows, err := q.Query(ctx, pgtable.ColumnNumbersQuery, oid)
 	if err != nil {
 		return nil, nil, err
 	}

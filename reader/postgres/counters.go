@@ -12,18 +12,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
-
-// spanningQuery returns the columns $2 of table $1 that a unique index, an exclusion constraint or a foreign key looks at, with
-// the name of one such.
-const spanningQuery = treeQuery + `
-SELECT attname::text, min(name) FROM tree JOIN pg_attribute ON attrelid = tree.oid AND attname = ANY ($2::text[]), LATERAL (
-	SELECT conname::text FROM pg_constraint WHERE contype = 'f' AND (conrelid = attrelid AND attnum = ANY (conkey) OR confrelid = attrelid AND attnum = ANY (confkey))
-	UNION ALL SELECT indexrelid::regclass::text FROM pg_index WHERE indrelid = attrelid AND (indisunique OR indisexclusion) AND (attnum = ANY (indkey) OR EXISTS (
-		SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = indexrelid AND refobjid = attrelid AND refobjsubid = attnum))
-) AS spanning(name) GROUP BY 1 ORDER BY 1`
 
 // deliveredExpression is a JSON array of deliveredMark for the sink whose name is the only element of the array in a parameter,
 // whose number is its argument. The changes that are written ahead of a watermark are a row of stage under build 0. The
@@ -73,7 +65,7 @@ func (db *database) checkCounters(ctx context.Context, t *table) error {
 		}
 	}
 	var column, constraint string
-	rows, err := db.pool.Query(ctx, spanningQuery, t.codec.Table.OID, t.Counters)
+	rows, err := db.pool.Query(ctx, pgtable.SpanningQuery, t.codec.Table.OID, t.Counters)
 	if err == nil {
 		_, err = pgx.ForEachRow(rows, []any{&column, &constraint}, func() error {
 			if !slices.Contains(t.keyColumns(), column) {

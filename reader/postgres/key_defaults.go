@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
@@ -13,7 +14,7 @@ import (
 
 // noteKeyDefaults sets the Key of the key columns that have a default other than zero. The sequence of a key of one column
 // needs none, since typed spaces always ask for it.
-func (db *database) noteKeyDefaults(ctx context.Context, t *table, owned *source.OwnedTable, found map[string]ownedColumnRow) error {
+func (db *database) noteKeyDefaults(ctx context.Context, t *table, owned *source.OwnedTable, found map[string]pgtable.OwnedColumn) error {
 	key := t.keyColumns()
 	if !slices.ContainsFunc(key, func(name string) bool { return t.codec.Table.Column(name).Default }) {
 		return nil

@@ -11,18 +11,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
-// layoutQuery fingerprints the table $1, whose name is $2, its columns $3 and its part in publication $4.
-// The xmin of a catalog row changes whenever the row does.
-const layoutQuery = treeQuery + `
-SELECT coalesce(to_regclass($2)::oid, 0),
-	(SELECT left(md5(coalesce(string_agg(concat(oid, ':', relfilenode), ',' ORDER BY oid), '')), 16) FROM tree JOIN pg_class USING (oid)),
-	left(md5(coalesce(string_agg(attnum::text, ',' ORDER BY attname), '')), 16),
-	left(md5(coalesce(string_agg(xmin::text, ',' ORDER BY attname), '')), 16),
-	coalesce((SELECT concat(p.oid, ':', p.xmin, ':', r.oid) FROM pg_publication p
-		LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = $1 WHERE pubname = $4), ''),
-	coalesce(left(md5(nullif(string_agg(array_to_string(` + enumLabels + `, ''), '' ORDER BY attname), '')), 16), '')
-FROM pg_attribute a WHERE attrelid = $1 AND attname = ANY ($3::text[])`
-
 // loadState is what the grid stores with a load, as JSON. Following compares the database with it.
 type loadState struct {
 	System   string        `json:"system"`
@@ -66,7 +54,7 @@ func (db *database) readLayouts(ctx context.Context, q pgtable.Querier, tables [
 		for _, c := range t.codec.Columns {
 			columns = append(columns, c.Name)
 		}
-		rows, err := q.Query(ctx, layoutQuery, t.codec.Table.OID, t.codec.Table.SQL(), columns, db.publication())
+		rows, err := q.Query(ctx, pgtable.LayoutQuery, t.codec.Table.OID, t.codec.Table.SQL(), columns, db.publication())
 		if err == nil {
 			l := &layouts[i]
 			*l = t.layoutOfSettings(&db.config.Tables[i])

@@ -11,11 +11,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// columnsVersionQuery fingerprints the columns of the table named $1, without a lock on it. The xmin of a
-// catalog row changes whenever the row does.
-const columnsVersionQuery = `
-SELECT md5(coalesce(string_agg(concat(attrelid, ':', xmin), ',' ORDER BY attnum), '')) FROM pg_attribute WHERE attrelid = to_regclass($1)`
-
 // enforceNote explains the setting in a plan.
 const enforceNote = "With enforce, the grid refuses a write that a column cannot hold, by its length, range or NOT NULL."
 
@@ -40,7 +35,7 @@ func (db *database) Limits(ctx context.Context, table int) (space.Limits, error)
 	var next knownLimits
 	if cached, ok := db.limits.Load(table); ok {
 		known := cached.(knownLimits)
-		if err := db.pool.QueryRow(ctx, columnsVersionQuery, known.table).Scan(&next.version); err != nil {
+		if err := db.pool.QueryRow(ctx, pgtable.ColumnsDigestQuery, known.table).Scan(&next.version); err != nil {
 			return space.Limits{}, fmt.Errorf("read the catalog for table %s: %w", c.Table, err)
 		}
 		if next.version == known.version {

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -135,7 +136,7 @@ func (db *database) query(ctx context.Context, t *table, query string, arrays []
 	binary := []int16{pgtype.BinaryFormatCode}
 	batch.ExecParams(beginReading(conn.Conn().PgConn()), nil, nil, nil, nil)
 	batch.ExecParams(query, params[:len(arrays)], nil, binary, nil)
-	batch.ExecParams(stampQuery, params[len(arrays):], nil, binary, nil)
+	batch.ExecParams(pgtable.ColumnsStampsQuery, params[len(arrays):], nil, binary, nil)
 	var stamp string
 	receivers := []func([][]byte){func([][]byte) {}, fn, func(row [][]byte) { stamp = string(row[0]) }}
 	results := conn.Conn().PgConn().ExecBatch(ctx, &batch)

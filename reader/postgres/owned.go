@@ -16,47 +16,6 @@ import (
 // maxDefaultBytes limits a constant default that the grid fills in. A larger one comes back from the table.
 const maxDefaultBytes = 256
 
-// namedTree is treeQuery for the table whose quoted name is in a column called name.
-const namedTree = `(WITH RECURSIVE tree(oid) AS (SELECT to_regclass(name)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid) TABLE tree)`
-
-// ownedVersionsQuery fingerprints the columns, their types, the files, the triggers and the rules of each table in $1.
-const ownedVersionsQuery = `
-SELECT md5(concat(` + pgtable.ColumnsVersion + `,
-	(SELECT string_agg(concat(' ', t.xmin), '' ORDER BY attnum) FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = to_regclass(name) AND attnum > 0),
-	(SELECT string_agg(concat(' ', relfilenode, relhasrules), '' ORDER BY oid) FROM pg_class WHERE oid IN ` + namedTree + `),
-	(SELECT string_agg(concat(' ', t.xmin, ':', p.xmin), '' ORDER BY t.oid) FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
-		WHERE NOT tgisinternal AND tgrelid IN ` + namedTree + `),
-	(SELECT string_agg(concat(' ', xmin), '' ORDER BY oid) FROM pg_enum)))
-FROM unnest($1::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
-
-// enumLabels is an expression for the digests of the enum labels in the type of the pg_attribute row a, also inside
-// domains and arrays.
-const enumLabels = `ARRAY(WITH RECURSIVE types(oid) AS (SELECT a.atttypid UNION SELECT greatest(typbasetype, typelem) FROM types JOIN pg_type USING (oid))
-	SELECT left(md5(concat(e.oid, ':', enumlabel)), 8) FROM types JOIN pg_enum e ON enumtypid = types.oid ORDER BY e.oid)`
-
-// ownedTableQuery describes the table named $1. A role that may not see the server's identifier has only that of the database.
-const ownedTableQuery = `
-SELECT concat_ws(':', CASE WHEN has_function_privilege('pg_control_system()', 'EXECUTE') THEN 'known' END,
-		(SELECT oid FROM pg_database WHERE datname = current_database()), to_regclass(name)::oid),
-	` + pgtable.ColumnsVersion + `,
-	(SELECT left(md5(coalesce(string_agg(relfilenode::text, ' ' ORDER BY oid), '')), 16) FROM pg_class WHERE oid IN ` + namedTree + `),
-	EXISTS (SELECT FROM pg_class WHERE relhasrules AND oid IN ` + namedTree + `)
-FROM (SELECT $1::text) AS tables(name)`
-
-// ownedColumnsQuery describes the columns of table $1.
-const ownedColumnsQuery = `
-SELECT attname::text, a.xmin::text, ` + enumLabels + `, ` + pgtable.ConstantExpression + `
-FROM pg_attribute a JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum),
-	LATERAL (SELECT coalesce(adbin, typdefaultbin)) AS d(tree)
-WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`
-
-// ownedColumnRow is a row of ownedColumnsQuery.
-type ownedColumnRow struct {
-	Name, Version string
-	Labels        []string
-	Constant      string // the expression of the default, or empty
-}
-
 var _ source.Rereader = (*database)(nil)
 
 // OwnedVersions implements source.Rereader.
@@ -67,7 +26,7 @@ func (db *database) OwnedVersions(ctx context.Context) ([]string, error) {
 			names = append(names, t.quoted)
 		}
 	}
-	owned, err := queryAll(ctx, db, pgx.RowTo[string], ownedVersionsQuery, names)
+	owned, err := queryAll(ctx, db, pgx.RowTo[string], pgtable.OwnedVersionsQuery, names)
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog: %w", err)
 	}
@@ -107,7 +66,7 @@ func (db *database) DescribeOwned(ctx context.Context, index int) (owned *source
 // describeOwned fails with source.ErrTablesChanged unless t is current after its last query.
 func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedTable, error) {
 	owned := new(source.OwnedTable)
-	if err := db.pool.QueryRow(ctx, ownedTableQuery, t.quoted).Scan(&owned.Identity, &owned.Version, &owned.Storage, &owned.Triggers); err != nil {
+	if err := db.pool.QueryRow(ctx, pgtable.OwnedTableQuery, t.quoted).Scan(&owned.Identity, &owned.Version, &owned.Storage, &owned.Triggers); err != nil {
 		return nil, err
 	}
 	triggered, err := db.triggeredColumns(ctx, t, owned)
@@ -153,13 +112,13 @@ func (db *database) triggeredColumns(ctx context.Context, t *table, owned *sourc
 	return names, err
 }
 
-func (db *database) readOwnedColumns(ctx context.Context, t *table) (map[string]ownedColumnRow, error) {
-	rows, err := db.pool.Query(ctx, ownedColumnsQuery, t.codec.Table.OID)
+func (db *database) readOwnedColumns(ctx context.Context, t *table) (map[string]pgtable.OwnedColumn, error) {
+	rows, err := db.pool.Query(ctx, pgtable.OwnedColumnsQuery, t.codec.Table.OID)
 	if err != nil {
 		return nil, err
 	}
-	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[ownedColumnRow])
-	found := make(map[string]ownedColumnRow, len(list))
+	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[pgtable.OwnedColumn])
+	found := make(map[string]pgtable.OwnedColumn, len(list))
 	for _, c := range list {
 		found[c.Name] = c
 	}

@@ -22,7 +22,7 @@ const (
 )
 
 // writersQuery lists the open transactions that have written to table $1: all if $2 is NULL, or else those in $2.
-const writersQuery = treeQuery + `
+const writersQuery = pgtable.TreeQuery + `
 SELECT ARRAY(SELECT DISTINCT virtualtransaction FROM pg_locks JOIN tree ON relation = tree.oid
 	WHERE mode = 'RowExclusiveLock' AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
 	AND ($2::text[] IS NULL OR virtualtransaction = ANY ($2)))`

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
@@ -32,36 +33,10 @@ SELECT EXISTS (SELECT FROM pg_publication p JOIN pg_publication_tables t USING (
 	WHERE pubname = $1 AND schemaname = $2 AND tablename = $3 AND pubinsert AND pubupdate AND pubdelete AND pubtruncate
 	AND to_jsonb(t)->>'rowfilter' IS NULL AND coalesce(to_jsonb(t)->'attnames' ?& $4::text[], true))`
 
-// hazardQuery lists the tables of publication $1 that have a partition, or are a table, whose updates and
-// deletes it makes fail: always, or for lack of publishGenerated. That option is read through jsonb,
-// because it does not exist before version 18.
-const hazardQuery = `
-WITH RECURSIVE tree(root, oid) AS (
-	SELECT prrelid, prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = $1
-	UNION SELECT root, inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid
-), leaves AS (
-	SELECT root, relreplident = 'f' OR indkey IS NOT NULL AS identified, ARRAY(SELECT attgenerated::text FROM pg_attribute
-		WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped AND (relreplident = 'f' OR attnum = ANY (indkey))) AS generated
-	FROM tree JOIN pg_class c USING (oid) LEFT JOIN pg_index ON indrelid = c.oid AND indisvalid AND indimmediate
-		AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
-	WHERE relkind = 'r'
-)
-SELECT root::regclass::text, bool_or(NOT identified OR 'v' = ANY (generated)) FROM leaves
-WHERE NOT identified OR 'v' = ANY (generated)
-	OR 's' = ANY (generated) AND (SELECT to_jsonb(p)->>'pubgencols' = 'n' FROM pg_publication p WHERE pubname = $1)
-GROUP BY root ORDER BY 1`
-
 // othersQuery lists the tables of publication $1 that are not in $2, for a statement.
 const othersQuery = `
 SELECT coalesce(string_agg(prrelid::regclass::text, ', '), '') FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid
 WHERE pubname = $1 AND prrelid <> ALL ($2::oid[])`
-
-// hazard is a row of hazardQuery.
-type hazard struct {
-	Table string // quoted for SQL
-	// Unpublishable is false if publishGenerated is the remedy.
-	Unpublishable bool
-}
 
 // createPublication returns the statement that publishes the followed tables. It has no row filter
 // and no column list, because with those PostgreSQL can refuse the application's updates.
@@ -122,10 +97,10 @@ func (db *database) published(ctx context.Context, t *table) (published bool, er
 	return published, nil
 }
 
-func (db *database) hazards(ctx context.Context) (hazards []hazard, err error) {
-	rows, err := db.pool.Query(ctx, hazardQuery, db.publication())
+func (db *database) hazards(ctx context.Context) (hazards []pgtable.Hazard, err error) {
+	rows, err := db.pool.Query(ctx, pgtable.HazardQuery, db.publication())
 	if err == nil {
-		hazards, err = pgx.CollectRows(rows, pgx.RowToStructByPos[hazard])
+		hazards, err = pgx.CollectRows(rows, pgx.RowToStructByPos[pgtable.Hazard])
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read publication %s: %w", db.publication(), err)

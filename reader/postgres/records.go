@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -33,10 +34,6 @@ SELECT id, queue, job FROM (SELECT id, queue, job, at, sum(length(job)) OVER (OR
 WITH kept AS (UPDATE spacegrid.rejection SET job = NULL WHERE ` + ofSink + ` AND id = ANY ($2) AND whole IS NOT NULL)
 DELETE FROM spacegrid.rejection WHERE ` + ofSink + ` AND id = ANY ($2) AND whole IS NULL`
 	detachQuery = `UPDATE spacegrid.watermark SET history = $2 WHERE ` + ofSink + ` AND history <> ''`
-	// hasOutboxQuery needs no right, and causes no error in the server's log.
-	hasOutboxQuery = `
-SELECT EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = 'spacegrid' AND relname = 'rejection'
-	AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))`
 )
 
 var _ source.Sharer = (*database)(nil)
@@ -86,7 +83,7 @@ func (db *database) Rejections(ctx context.Context) (all []source.Rejection, err
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if exists := db.config.shares(); !exists {
-		if err := db.pool.QueryRow(ctx, hasOutboxQuery).Scan(&exists); err != nil || !exists {
+		if err := db.pool.QueryRow(ctx, pgtable.HasOutboxQuery).Scan(&exists); err != nil || !exists {
 			return nil, recordsError(err)
 		}
 	}

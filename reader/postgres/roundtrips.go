@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -74,7 +75,7 @@ func (s *snapshot) lockTables(ctx context.Context) error {
 	var sql strings.Builder
 	for _, t := range s.tables {
 		oid := strconv.FormatUint(uint64(t.codec.Table.OID), 10)
-		fmt.Fprintf(&sql, "%s LIMIT 0; %s; ", t.selectAll(), strings.ReplaceAll(rewrittenQuery, "$1", oid))
+		fmt.Fprintf(&sql, "%s LIMIT 0; %s; ", t.selectAll(), strings.ReplaceAll(pgtable.RewrittenQuery, "$1", oid))
 	}
 	results, err := s.conn.PgConn().Exec(ctx, sql.String()).ReadAll()
 	for i, t := range s.tables {

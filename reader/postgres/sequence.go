@@ -9,28 +9,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
 // sequenceLimitExceeded is the SQLSTATE of a sequence that has reached its maximum.
 const sequenceLimitExceeded = "2200H"
-
-// sequenceQuery finds the sequence from which the column $2 of the table $1 takes its values: that of an
-// identity, or the one in a default that is only a call of nextval, as for serial.
-const sequenceQuery = `
-SELECT format('%I.%I', nspname, s.relname), has_sequence_privilege(s.oid, 'USAGE, UPDATE'), quote_ident(current_user),
-	seqstart, seqincrement, seqcycle, least(seqmax, CASE atttypid WHEN 'int2'::regtype THEN 32767 WHEN 'int4'::regtype THEN 2147483647 END),
-	CASE WHEN has_sequence_privilege(s.oid, 'USAGE, SELECT') THEN pg_sequence_last_value(s.oid) END,
-	has_sequence_privilege(s.oid, 'USAGE, SELECT'), atttypid IN ('int2'::regtype, 'int4'::regtype, 'int8'::regtype, 'numeric'::regtype)
-FROM pg_attribute a
-LEFT JOIN pg_attrdef d ON adrelid = attrelid AND adnum = attnum
-JOIN pg_class s ON s.relkind = 'S' AND s.oid = CASE
-	WHEN attidentity <> '' THEN pg_get_serial_sequence(attrelid::regclass::text, attname)::regclass::oid
-	ELSE (SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_class'::regclass
-		AND pg_get_expr(adbin, adrelid) = format('nextval(%L::regclass)', refobjid::regclass) LIMIT 1) END
-JOIN pg_namespace n ON n.oid = s.relnamespace
-JOIN pg_sequence ON seqrelid = s.oid
-WHERE attrelid = $1::text::regclass AND attname = $2`
 
 // drawQuery draws $2 values from the sequence $1. Its commit waits for the log, or a crash of the server
 // could take the sequence back to values that the grid has used.
@@ -95,7 +79,7 @@ func (db *database) usableSequence(ctx context.Context, c *tableConfig) (*sequen
 func (db *database) sequenceOf(ctx context.Context, c *tableConfig, key []string) (*sequence, error) {
 	for i, column := range key {
 		s := &sequence{column: column}
-		switch err := db.pool.QueryRow(ctx, sequenceQuery, c.quoted, column).Scan(
+		switch err := db.pool.QueryRow(ctx, pgtable.SequenceQuery, c.quoted, column).Scan(
 			&s.name, &s.usable, &s.role, &s.start, &s.step, &s.cycles, &s.max, &s.last, &s.readable, &s.numeric); {
 		case err == nil:
 			s.numeric = s.numeric && i == 0

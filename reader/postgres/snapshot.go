@@ -14,10 +14,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
-// rewrittenQuery compares the files of table $1 in the transaction's snapshot with the current ones.
-const rewrittenQuery = treeQuery + `
-SELECT EXISTS (SELECT FROM tree JOIN pg_class USING (oid) WHERE relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid))`
-
 // limitLockWait turns a long wait for a lock into an error, which the reader's status then shows.
 const limitLockWait = "SET LOCAL lock_timeout = '30s'; "
 

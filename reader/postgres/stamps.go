@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -16,29 +17,10 @@ SELECT concat(pg_current_snapshot(), ' ', extract(epoch FROM pg_postmaster_start
 	concat(CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() END, ' ', (SELECT restart_lsn FROM pg_get_replication_slots() WHERE slot_name = $1)),
 	current_setting('synchronous_standby_names')`
 
-// catalogStampQuery fingerprints the catalog's rows about the tables named in $1 and their partitions, and all domains, enums,
-// triggers and publications. It takes no lock on the tables. The xmin of a catalog row changes whenever the row does.
-const catalogStampQuery = `
-WITH RECURSIVE roots AS MATERIALIZED (SELECT to_regclass(name)::oid AS id FROM unnest($1::text[]) name),
-tree(id) AS (TABLE roots UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id)
-SELECT md5(concat(ARRAY(TABLE roots),
-	ARRAY(SELECT concat_ws(':', oid, xmin, relfilenode, relhasrules) FROM pg_class WHERE oid = ANY (ids) ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = ANY (ids) AND attnum > 0 ORDER BY attrelid, attnum),
-	ARRAY(SELECT concat(xmin, ':', indexrelid::regclass) FROM pg_index WHERE indrelid = ANY (ids) ORDER BY indexrelid),
-	ARRAY(SELECT xmin FROM pg_rewrite WHERE ev_class = ANY (ids) ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_attrdef WHERE adrelid = ANY (ids) ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_constraint WHERE conrelid = ANY (ids) OR confrelid = ANY (ids) OR contypid <> 0 ORDER BY oid),
-	ARRAY(SELECT concat(t.xmin, ':', (SELECT p.xmin FROM pg_proc p WHERE p.oid = tgfoid)) FROM pg_trigger t WHERE NOT tgisinternal ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_type WHERE oid >= ` + firstUserOID + ` AND typtype IN ('d', 'e') ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_enum ORDER BY oid),
-	ARRAY(SELECT xmin FROM pg_publication ORDER BY oid),
-	ARRAY(SELECT oid FROM pg_publication_rel ORDER BY oid)))
-FROM (SELECT array_agg(id) FROM tree) AS family(ids)`
-
 // activity is the row of activityQuery.
 type activity struct{ Snapshot, Log, Standbys string }
 
-// catalogStamp is the last result of catalogStampQuery.
+// catalogStamp is the last result of pgtable.CatalogStampQuery.
 type catalogStamp struct {
 	text     string
 	snapshot string // of the activity before it
@@ -64,7 +46,7 @@ func (db *database) readActivity(ctx context.Context) (source.Stamps, error) {
 	}
 	now, c := rows[0], &db.catalog
 	if now.Snapshot != c.snapshot {
-		texts, err := queryAll(ctx, db, pgx.RowTo[string], catalogStampQuery, quotedNames(db.config.Tables))
+		texts, err := queryAll(ctx, db, pgx.RowTo[string], pgtable.CatalogStampQuery, quotedNames(db.config.Tables))
 		if err != nil {
 			return source.Stamps{}, fmt.Errorf("read the catalog: %w", err)
 		}

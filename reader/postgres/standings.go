@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
@@ -26,23 +27,8 @@ SELECT partitions, histories, seqs, ARRAY(SELECT DISTINCT space FROM spacegrid.d
 FROM (SELECT array_agg(partition), array_agg(history), array_agg(seq) FROM marks WHERE build_history = ''
 	AND partition NOT IN (SELECT partition FROM spacegrid.content WHERE sink = (TABLE s) AND digest = '')) AS valid(partitions, histories, seqs)`
 
-// passiveQuery reports for each table in $2 whether only the statements of sink $1 change its rows in that sink's
-// transactions. Code may write any table, so none is passive if one of the sink's has a trigger, a rule or a default that
-// calls a volatile function of the user's, or if an action of a foreign key leads to a table that the sink does not know.
-// Other encodings than the listed ones have characters that do not survive the conversion.
-const passiveQuery = `
-WITH RECURSIVE family(oid) AS (SELECT relation FROM spacegrid.mapped WHERE ` + ofSink + ` UNION SELECT inhrelid FROM pg_inherits JOIN family ON inhparent = family.oid),
-actions AS (SELECT conrelid, confrelid FROM pg_constraint WHERE contype = 'f' AND (confdeltype IN ('c', 'n', 'd') OR confupdtype IN ('c', 'n', 'd')))
-SELECT getdatabaseencoding() IN ('UTF8', 'LATIN1', 'SQL_ASCII')
-	AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid IN (TABLE family) AND NOT tgisinternal AND tgenabled <> 'D')
-	AND NOT EXISTS (SELECT FROM pg_class WHERE oid IN (TABLE family) AND relhasrules)
-	AND NOT EXISTS (SELECT FROM actions WHERE confrelid IN (TABLE family) AND conrelid NOT IN (TABLE family))
-	AND NOT EXISTS (SELECT FROM pg_attrdef d JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid AND refclassid = 'pg_proc'::regclass
-		JOIN pg_proc p ON p.oid = refobjid JOIN pg_language l ON l.oid = prolang
-		WHERE adrelid IN (TABLE family) AND provolatile = 'v' AND lanname NOT IN ('c', 'internal'))
-	AND EXISTS (SELECT FROM pg_class WHERE oid = to_regclass(name) AND NOT (relhassubclass OR relispartition OR relrowsecurity) AND relkind = 'r'
-		AND oid NOT IN (SELECT conrelid FROM actions))
-FROM unnest($2::text[]) WITH ORDINALITY AS tables(name, at) ORDER BY at`
+// passiveQuery is about the sink $1.
+var passiveQuery = pgtable.PassiveQuery(`SELECT relation FROM spacegrid.mapped WHERE ` + ofSink)
 
 // standingsRow is the row of standingsQuery.
 type standingsRow struct {

@@ -14,8 +14,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
 
-const treeQuery = pgtable.TreeQuery
-
 // table joins a table's settings with what the catalog said at one time. It is immutable.
 type table struct {
 	// labels is the stamp of the labels of its enums, once Layouts has compared it.
@@ -25,7 +23,7 @@ type table struct {
 	codec *pgtable.Codec
 
 	// Only describeCurrent sets these.
-	stamp    string         // the result of stampQuery, from before the description
+	stamp    string         // the result of pgtable.ColumnsStampsQuery, from before the description
 	numbers  map[string]int // the attnum of every column
 	dropped  []int          // and those of the dropped ones
 	warnings []string       // about columns that are left out

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // contentDigest returns a digest of everything that determines which rows there are
@@ -186,7 +187,7 @@ func (c *catalog) checkOwners(ctx context.Context, tx pgx.Tx) error {
 	if err := c.ownerIn(ctx, tx, &c.sql); err != nil {
 		return err
 	}
-	rows, err := tx.Query(ctx, c.sql.otherSchemas, c.sql.schema)
+	rows, err := tx.Query(ctx, pgtable.OtherSinkSchemasQuery, c.sql.schema)
 	if err != nil {
 		return err
 	}

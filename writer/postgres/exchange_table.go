@@ -6,9 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // outcome is the rows of one mapped table as bundles would leave them.
@@ -55,23 +54,10 @@ func (l *layout) wanted() string {
 		strings.Join(columns, ", "), strings.Join(arrays, ", "), strings.Join(terms, ", "))
 }
 
-// uniqueIndex is a unique index in the words of SQL.
-type uniqueIndex struct {
-	Terms []string // columns or expressions
-	Where string
-}
-
 // findHolders tells the bundles who holds the unique values that they want: another bundle, which
 // they then need, or a row that stays, so that they are stuck. What it misses, the table refuses.
 func (t *outcome) findHolders(s *session) error {
-	rows, err := s.tx.Query(s.ctx, `
-		SELECT ARRAY(SELECT pg_get_indexdef(indexrelid, k, false) FROM generate_series(1, indnkeyatts) k),
-			coalesce(pg_get_expr(indpred, indrelid), 'true')
-		FROM pg_index WHERE indrelid = $1 AND indisunique`, t.oid)
-	if err != nil {
-		return err
-	}
-	indexes, err := pgx.CollectRows(rows, pgx.RowToStructByPos[uniqueIndex])
+	indexes, err := pgtable.ReadUniqueIndexes(s.ctx, s.tx, t.oid)
 	if err != nil {
 		return err
 	}
@@ -95,7 +81,7 @@ func (t *outcome) findHolders(s *session) error {
 // holders returns a query for the number of each row and the key of the one that has its value
 // in an index now. The terms of the index name columns without a table: they find the mapped ones
 // in the wanted row, and all others further out, in the row that is there.
-func (t *outcome) holders(index uniqueIndex) string {
+func (t *outcome) holders(index pgtable.UniqueIndex) string {
 	var terms, equal []string
 	for i, term := range index.Terms {
 		terms, equal = append(terms, fmt.Sprintf("(%s) AS v%d", term, i)), append(equal, fmt.Sprintf("(%s) = want.v%d", term, i))
@@ -107,28 +93,12 @@ func (t *outcome) holders(index uniqueIndex) string {
 		t.table.quoted(), t.sameKey("there"), strings.Join(terms, ", "), index.Where, t.keySelection(), strings.Join(equal, " AND "))
 }
 
-// uniqueColumn is a column that a unique index looks at.
-type uniqueColumn struct {
-	Name, Type      string
-	NotNull, Refers bool // Refers: by a foreign key
-}
-
 // vacate has the rows give up the unique values that they are about to change, for spare ones, or
 // with null for NULL where that is allowed. The rows are not deleted instead, which would take
 // their further columns with them and whatever cascades. For the same reason a column that foreign
 // keys refer to is left alone.
 func (t *outcome) vacate(s *session, null bool) error {
-	rows, err := s.tx.Query(s.ctx, `
-		SELECT attname, format_type(atttypid, atttypmod), attnotnull,
-			EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND conrelid = attrelid AND attnum = ANY (conkey))
-		FROM pg_attribute WHERE attrelid = $1
-			AND NOT EXISTS (SELECT FROM pg_constraint WHERE confrelid = attrelid AND attnum = ANY (confkey))
-			AND EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique AND (attnum = ANY (indkey) OR EXISTS (
-				SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = indexrelid AND refobjid = attrelid AND refobjsubid = attnum)))`, t.oid)
-	if err != nil {
-		return err
-	}
-	unique, err := pgx.CollectRows(rows, pgx.RowToStructByPos[uniqueColumn])
+	unique, err := pgtable.ReadUniqueColumns(s.ctx, s.tx, t.oid)
 	if err != nil {
 		return err
 	}

@@ -16,13 +16,6 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/counter"
 )
 
-// catalogStamp changes with every change to a column of the table $1.
-const catalogStamp = "SELECT coalesce(string_agg(xmin::text, ' ' ORDER BY attnum), '') FROM pg_attribute WHERE attrelid = to_regclass($1)"
-
-// factsQuery reads catalogStamp and the tableFacts of the table $1.
-const factsQuery = `SELECT (` + catalogStamp + `), quote_ident(current_user), coalesce(has_table_privilege(to_regclass($1), 'DELETE'), false),
-	ARRAY(SELECT attname::text FROM pg_attribute JOIN pg_collation c ON c.oid = attcollation WHERE attrelid = to_regclass($1) AND NOT collisdeterministic)`
-
 // tableFacts is what bind needs besides the description of a table.
 type tableFacts struct {
 	role      string
@@ -77,7 +70,7 @@ func joinErrors(first, second error) error {
 func (l *layout) bind(ctx context.Context, tx pgx.Tx, readOnly bool) error {
 	x, m := l.existing, l.existing.mapping
 	var facts tableFacts
-	if err := tx.QueryRow(ctx, factsQuery, l.table.quoted()).Scan(&x.stamp, &facts.role, &facts.canDelete, &facts.collated); err != nil {
+	if err := tx.QueryRow(ctx, pgtable.WriteFactsQuery, l.table.quoted()).Scan(&x.stamp, &facts.role, &facts.canDelete, &facts.collated); err != nil {
 		return err
 	}
 	t, err := pgtable.Describe(ctx, tx, l.table.quoted())
@@ -210,9 +203,7 @@ func (set *rowSet) checkUnaltered(s *session) error {
 		return nil
 	}
 	var stamp string
-	err := s.tx.QueryRow(s.ctx, "SELECT ("+catalogStamp+`), coalesce(row_security_active(to_regclass($1)), false), EXISTS (
-		SELECT FROM pg_class c WHERE oid = to_regclass($1) AND (relhassubclass OR EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal)))`,
-		set.table.quoted()).Scan(&stamp, &set.skips.policies, &set.skips.triggers)
+	err := s.tx.QueryRow(s.ctx, pgtable.WriteCheckQuery, set.table.quoted()).Scan(&stamp, &set.skips.policies, &set.skips.triggers)
 	if err != nil || stamp == set.existing.stamp {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
 )
 
@@ -390,8 +391,8 @@ func newOrderedStatements(fill func(string) string) orderedStatements {
 				WHERE d.sink = {sink} AND (d.partition, d.space, d.key) = (x.partition, x.space, x.key) RETURNING d.partition
 			) UPDATE {schema}.watermark SET settled = settled + 1 WHERE sink = {sink} AND partition IN (SELECT partition FROM gone)`),
 		recreated: fill(`UPDATE {schema}.content SET digest = '' WHERE sink = {sink} AND EXISTS (
-			SELECT FROM {schema}.mapped m, pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-			WHERE m.sink = {sink} AND c.oid = ANY ($1) AND m.name = format('%I.%I', n.nspname, c.relname)
+			SELECT FROM {schema}.mapped m, ` + pgtable.NamedRelations + ` c
+			WHERE m.sink = {sink} AND c.oid = ANY ($1) AND m.name = c.qualified
 				AND NOT EXISTS (SELECT FROM {schema}.mapped WHERE relation = c.oid AND name = m.name))`),
 	}
 }

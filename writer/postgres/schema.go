@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // schemaFormat is the version of the writer's own tables. Tables of another one
@@ -136,17 +138,10 @@ func (r *relation) create() string {
 	return sql
 }
 
-// found is a column as the server has it.
-type found struct {
-	name, typ string
-	notNull   bool
-	filled    bool // by the server, if nobody gives a value
-}
-
 // ensure checks that the table is there as it has to be. A missing one is created
 // if create says so.
 func (r *relation) ensure(ctx context.Context, tx pgx.Tx, create bool) error {
-	columns, err := r.read(ctx, tx)
+	columns, err := pgtable.ReadDeclaredColumns(ctx, tx, r.name.quoted())
 	if err != nil {
 		return err
 	}
@@ -185,28 +180,10 @@ func (r *relation) creation(ctx context.Context, tx pgx.Tx) (string, error) {
 	return "CREATE SCHEMA " + quote(r.name.schema) + "; " + r.create(), nil
 }
 
-// read returns the columns of the table as it is, none if it is not there.
-func (r *relation) read(ctx context.Context, tx pgx.Tx) ([]found, error) {
-	rows, err := tx.Query(ctx, `
-		SELECT attname, format_type(atttypid, atttypmod), attnotnull, atthasdef OR attidentity <> ''
-		FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, r.name.quoted())
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (f found, err error) {
-		err = row.Scan(&f.name, &f.typ, &f.notNull, &f.filled)
-		return f, err
-	})
-}
-
 // checkKind checks that the name is that of a table: nothing else can have the unique
 // index that rows are written by.
 func (r *relation) checkKind(ctx context.Context, tx pgx.Tx) error {
-	var kind string
-	err := tx.QueryRow(ctx, `
-		SELECT CASE relkind WHEN 'r' THEN '' WHEN 'p' THEN '' WHEN 'v' THEN 'a view' WHEN 'm' THEN 'a materialized view'
-			WHEN 'f' THEN 'a foreign table' ELSE 'something else' END
-		FROM pg_class WHERE oid = to_regclass($1)`, r.name.quoted()).Scan(&kind)
+	kind, err := pgtable.KindUnlessTable(ctx, tx, r.name.quoted())
 	if err != nil || kind == "" {
 		return err
 	}
@@ -217,17 +194,17 @@ func (r *relation) checkKind(ctx context.Context, tx pgx.Tx) error {
 }
 
 // compare checks the columns of a table that is there.
-func (r *relation) compare(columns []found, wrong *problemList) {
+func (r *relation) compare(columns []pgtable.DeclaredColumn, wrong *problemList) {
 	var additions []string
 	for _, c := range r.columns {
-		i := slices.IndexFunc(columns, func(f found) bool { return f.name == c.name })
+		i := slices.IndexFunc(columns, func(f pgtable.DeclaredColumn) bool { return f.Name == c.name })
 		if i < 0 {
 			wrong.add(fmt.Sprintf("column %s is not there", c.name), "")
 			additions = append(additions, fmt.Sprintf("ADD COLUMN %s %s", quote(c.name), c.typ))
 			continue
 		}
 		// Of a key it has to be known how much the column keeps.
-		if is := columns[i].typ; !sameType(c.typ, is) || slices.Contains(r.unique, c.name) && c.typ != is {
+		if is := columns[i].Type; !sameType(c.typ, is) || slices.Contains(r.unique, c.name) && c.typ != is {
 			hint := fmt.Sprintf("run: ALTER TABLE %s ALTER COLUMN %s TYPE %s", r.name.quoted(), quote(c.name), c.typ)
 			if t, _, err := parseType(is); err == nil && (!slices.Contains(r.unique, c.name) || slices.Contains(sources["$key"].types, t.name)) {
 				hint = fmt.Sprintf("map it as %s, or %s", is, hint)
@@ -240,8 +217,8 @@ func (r *relation) compare(columns []found, wrong *problemList) {
 		wrong.hints = append(wrong.hints, fmt.Sprintf("run: ALTER TABLE %s %s", r.name.quoted(), strings.Join(additions, ", ")))
 	}
 	for _, f := range columns {
-		if f.notNull && !f.filled {
-			wrong.add(fmt.Sprintf("column %s must not be NULL, has no default, and nothing is mapped to it", f.name),
+		if f.NotNull && !f.Filled {
+			wrong.add(fmt.Sprintf("column %s must not be NULL, has no default, and nothing is mapped to it", f.Name),
 				"map a field to it, give it a default or let it be NULL")
 		}
 	}
@@ -260,15 +237,7 @@ func (r *relation) checkUnique(ctx context.Context, tx pgx.Tx, wrong *problemLis
 	if len(r.unique) == 0 {
 		return nil
 	}
-	var there bool
-	err := tx.QueryRow(ctx, `
-		SELECT EXISTS (
-			SELECT FROM pg_index i
-			WHERE i.indrelid = to_regclass($1) AND i.indisunique AND i.indisvalid AND i.indimmediate
-				AND i.indpred IS NULL AND i.indexprs IS NULL AND i.indnkeyatts = cardinality($2::text[])
-				AND $2::text[] @> (SELECT array_agg(a.attname::text) FROM pg_attribute a
-					WHERE a.attrelid = i.indrelid AND a.attnum = ANY (i.indkey[0:i.indnkeyatts - 1])))`,
-		r.name.quoted(), r.unique).Scan(&there)
+	there, err := pgtable.HasUniqueIndex(ctx, tx, r.name.quoted(), r.unique)
 	if err != nil || there {
 		return err
 	}

@@ -3,6 +3,8 @@ package postgres
 import (
 	"fmt"
 	"strings"
+
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // statements are the texts of the calls to the writer's own tables.
@@ -19,7 +21,6 @@ type statements struct {
 	contentRead, contentPut, contentOther                                                string
 	mappedPut, mappedOwner, mappedLock, mappedDrop, mappedFormer                         string
 	marksNew, recorded                                                                   string
-	otherSchemas                                                                         string
 	named, held, settled, contested                                                      string
 	elements                                                                             elementStatements
 	ordered                                                                              orderedStatements
@@ -76,31 +77,24 @@ func newStatements(schema string, sink int16) statements {
 			ON CONFLICT (sink, partition) DO UPDATE SET digest = EXCLUDED.digest`),
 		contentOther: fill(`SELECT count(*) FROM {schema}.content WHERE sink = {sink} AND digest <> $1`),
 		mappedPut: fill(`INSERT INTO {schema}.mapped (relation, sink, space, partition_column, name)
-			SELECT c.oid, {sink}, $2, $3, format('%I.%I', n.nspname, c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+			SELECT c.oid, {sink}, $2, $3, c.qualified FROM ` + pgtable.NamedRelations + ` c
 			WHERE c.oid = $1 ON CONFLICT (relation) DO UPDATE SET
 				sink = EXCLUDED.sink, space = EXCLUDED.space, partition_column = EXCLUDED.partition_column, name = EXCLUDED.name`),
 		// A row whose table has another name now tells nothing: a copy of the database that
 		// was restored gives the numbers to other tables, and who renames one takes it away.
 		mappedOwner: fill(`SELECT s.name, m.space, m.relation FROM {schema}.mapped m JOIN {schema}.sink s ON s.id = m.sink
-				JOIN pg_class c ON c.oid = m.relation JOIN pg_namespace n ON n.oid = c.relnamespace
-			WHERE m.relation = ANY ($1) AND m.sink <> {sink} AND m.name = format('%I.%I', n.nspname, c.relname) ORDER BY m.relation LIMIT 1`),
-		// Other writers' schemas, as far as this role may look into them.
-		otherSchemas: `SELECT quote_ident(n.nspname) FROM pg_namespace n
-				JOIN pg_class m ON m.relnamespace = n.oid AND m.relname = 'mapped' JOIN pg_attribute a ON a.attrelid = m.oid AND a.attname = 'partition_column'
-				JOIN pg_class s ON s.relnamespace = n.oid AND s.relname = 'sink'
-			WHERE n.oid <> to_regnamespace($1) AND has_schema_privilege(n.oid, 'USAGE')
-				AND has_table_privilege(m.oid, 'SELECT') AND has_table_privilege(s.oid, 'SELECT') ORDER BY n.nspname`,
+				JOIN ` + pgtable.NamedRelations + ` c ON c.oid = m.relation
+			WHERE m.relation = ANY ($1) AND m.sink <> {sink} AND m.name = c.qualified ORDER BY m.relation LIMIT 1`),
 		mappedLock: fill(`SELECT FROM {schema}.mapped WHERE sink = {sink} AND relation <> ALL ($1) ORDER BY relation FOR UPDATE`),
 		// A table is in use as long as a partition was not written under the present settings.
 		mappedDrop: fill(`DELETE FROM {schema}.mapped WHERE sink = {sink} AND relation <> ALL ($1) AND NOT EXISTS (
 			SELECT FROM {schema}.watermark w LEFT JOIN {schema}.content c USING (sink, partition)
 			WHERE w.sink = {sink} AND w.history <> '' AND c.digest IS DISTINCT FROM $2)`),
 		// A table that has lost its partition column has no rows that could be told from others.
-		mappedFormer: fill(`SELECT m.relation, m.name, m.partition_column, EXISTS (
-				SELECT FROM pg_attribute v WHERE v.attrelid = c.oid AND v.attname = $2 AND NOT v.attisdropped)
-			FROM {schema}.mapped m JOIN pg_class c ON c.oid = m.relation JOIN pg_namespace n ON n.oid = c.relnamespace
-				JOIN pg_attribute a ON a.attrelid = c.oid AND a.attname = m.partition_column AND NOT a.attisdropped
-			WHERE m.sink = {sink} AND m.relation <> ALL ($1) AND m.name = format('%I.%I', n.nspname, c.relname) ORDER BY m.relation`),
+		mappedFormer: fill(`SELECT m.relation, m.name, m.partition_column, ` + pgtable.HasColumn("c.oid", "$2") + `
+			FROM {schema}.mapped m JOIN ` + pgtable.NamedRelations + ` c ON c.oid = m.relation
+			WHERE m.sink = {sink} AND m.relation <> ALL ($1) AND m.name = c.qualified AND ` + pgtable.HasColumn("c.oid", "m.partition_column") + `
+			ORDER BY m.relation`),
 		named: fill(`SELECT EXISTS (SELECT FROM {schema}.sink WHERE id = {sink} AND name = $1)`),
 		held: fill(`SELECT space, key, min(seq), count(*) FILTER (WHERE NOT parked), count(*) FILTER (WHERE parked)
 			FROM {schema}.dead_letter WHERE sink = {sink} AND partition = $1 GROUP BY space, key`),

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 )
 
 // errAltered is the cause of the *SchemaError for a table that has changed since its catalog was read.
@@ -45,62 +47,13 @@ func (t *tableTraits) acted() bool { return t.cascades || len(t.nulled) > 0 }
 // independent reports whether nothing depends on when the table's rows are written.
 func (t *tableTraits) independent() bool { return !t.triggers && !t.related }
 
-const (
-	// familyQuery returns the tables $1 and their partitions, each with the table that it is part of.
-	familyQuery = `WITH RECURSIVE family AS (
-			SELECT root, root AS oid FROM unnest($1::oid[]) root UNION SELECT root, inhrelid FROM family JOIN pg_inherits ON inhparent = oid
-		) SELECT coalesce(array_agg(root ORDER BY root, oid), '{}'), coalesce(array_agg(oid ORDER BY root, oid), '{}') FROM family`
-
-	traitsQuery = `WITH family AS (SELECT root, oid FROM unnest($1::oid[], $2::oid[]) AS x(root, oid)), constrained AS (
-			SELECT root, attname::text, attgenerated <> '' AS generated FROM family f JOIN pg_attribute ON attrelid = f.oid AND attnum > 0
-			WHERE EXISTS (SELECT FROM pg_constraint WHERE contype = 'f' AND (conrelid = f.oid AND attnum = ANY (conkey) OR confrelid = f.oid AND attnum = ANY (confkey)))
-				OR EXISTS (SELECT FROM pg_index WHERE indrelid = f.oid AND (indisunique OR indisexclusion) AND (attnum = ANY (indkey) OR EXISTS (
-					SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = indexrelid AND refobjid = f.oid AND refobjsubid = attnum)))
-		), triggers AS (SELECT root, tgdeferrable FROM family f JOIN pg_trigger ON tgrelid = f.oid AND NOT tgisinternal AND tgenabled <> 'D')
-		SELECT c.oid, c.relhasrules OR EXISTS (SELECT FROM triggers WHERE root = c.oid), EXISTS (SELECT FROM triggers WHERE root = c.oid AND tgdeferrable),
-			ARRAY(SELECT DISTINCT attname FROM constrained WHERE root = c.oid), EXISTS (SELECT FROM constrained WHERE root = c.oid AND generated),
-			ARRAY(SELECT DISTINCT confrelid FROM family f JOIN pg_constraint ON conrelid = f.oid AND contype = 'f' WHERE root = c.oid),
-			EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) OR (SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion)),
-			row_security_active(c.oid), EXISTS (SELECT FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype = 'c' WHERE root = c.oid),
-			ARRAY(SELECT DISTINCT attname::text FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype IN ('n', 'd')
-				JOIN pg_attribute ON attrelid = f.oid AND attnum = ANY (conkey) WHERE root = c.oid),
-			ARRAY(SELECT oid FROM family WHERE root = c.oid),
-			EXISTS (SELECT FROM family f JOIN pg_constraint ON conrelid = f.oid AND confdeltype = 'd' WHERE root = c.oid)
-		FROM pg_class c WHERE c.oid = ANY ($1)`
-
-	// traitsStamp changes with the columns, rules and row security of the tables $1, whose names are $2, and with the
-	// indexes, triggers, foreign keys and partitions of their family $3. Foreign keys have triggers on both sides.
-	// The subqueries hide the arrays from the planner, which would otherwise plan it anew for each batch.
-	traitsStamp = `WITH family AS (SELECT unnest((SELECT $3::oid[]))) SELECT concat(
-		(SELECT string_agg(xmin::text, ' ' ORDER BY attrelid, attnum) FROM pg_attribute WHERE attrelid = ANY ((SELECT $1::oid[])::oid[]) AND attnum > 0), '/',
-		(SELECT string_agg(concat(relhasrules, row_security_active(oid)), ' ' ORDER BY oid) FROM pg_class WHERE oid = ANY ((SELECT $1::oid[])::oid[])), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY indexrelid) FROM pg_index WHERE indrelid IN (TABLE family)), '/',
-		(SELECT string_agg(xmin::text, ' ' ORDER BY oid) FROM pg_trigger WHERE tgrelid IN (TABLE family)), '/',
-		(SELECT string_agg(inhrelid::text, ' ' ORDER BY inhrelid) FROM pg_inherits WHERE inhparent IN (TABLE family)), '/',
-		(SELECT string_agg(to_regclass(name)::oid::text, ' ') FROM unnest((SELECT $2::text[])) name))`
-)
-
-// traitsRow is a row of traitsQuery.
-type traitsRow struct {
-	OID                uint32
-	Triggers, Deferred bool
-	Constrained        []string
-	Computed           bool
-	Parents            []uint32
-	Related            bool
-	Policies, Cascades bool
-	Nulled             []string
-	Family             []uint32
-	Resets             bool
-}
-
-// readTraitsStamp returns traitsStamp for the mapped tables.
+// readTraitsStamp returns the stamp of the mapped tables.
 func (c *catalog) readTraitsStamp(ctx context.Context, tx pgx.Tx) (stamp string, err error) {
 	var names []string
 	for _, l := range c.layouts() {
 		names = append(names, l.table.quoted())
 	}
-	err = tx.QueryRow(ctx, traitsStamp, c.oids(), names, c.family).Scan(&stamp)
+	err = tx.QueryRow(ctx, pgtable.TraitsStampQuery, c.oids(), names, c.family).Scan(&stamp)
 	return stamp, err
 }
 
@@ -115,30 +68,30 @@ func (w *Writer) readTraits(ctx context.Context, tx pgx.Tx, c *catalog) (err err
 	}
 	// The stamp is of the family, and must be older than all that is read of that. So the family is read before and after it.
 	var roots, family []uint32
-	if err := tx.QueryRow(ctx, familyQuery, c.oids()).Scan(nil, &c.family); err != nil {
+	if err := tx.QueryRow(ctx, pgtable.FamilyQuery, c.oids()).Scan(nil, &c.family); err != nil {
 		return err
 	}
 	if c.traitsStamp, err = c.readTraitsStamp(ctx, tx); err != nil {
 		return err
 	}
-	if err := tx.QueryRow(ctx, familyQuery, c.oids()).Scan(&roots, &family); err != nil {
+	if err := tx.QueryRow(ctx, pgtable.FamilyQuery, c.oids()).Scan(&roots, &family); err != nil {
 		return err
 	}
 	if !slices.Equal(family, c.family) {
 		c.traitsStamp = "" // the first batch has the catalog read again
 	}
-	rows, err := tx.Query(ctx, traitsQuery, roots, family)
+	rows, err := tx.Query(ctx, pgtable.TraitsQuery, roots, family)
 	if err != nil {
 		return err
 	}
-	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[traitsRow])
+	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[pgtable.Traits])
 	parents := map[uint32][]uint32{}
 	for _, t := range tables {
 		parents[t.OID], c.deferredTriggers = t.Parents, c.deferredTriggers || t.Deferred
 	}
 	depths := map[uint32]int{}
 	for _, l := range c.layouts() {
-		if at := slices.IndexFunc(tables, func(t traitsRow) bool { return t.OID == l.oid }); at >= 0 {
+		if at := slices.IndexFunc(tables, func(t pgtable.Traits) bool { return t.OID == l.oid }); at >= 0 {
 			t := &tables[at]
 			l.traits = tableTraits{
 				rowSkipping: rowSkipping{triggers: t.Triggers, policies: t.Policies}, constrained: t.Constrained, computed: t.Computed,

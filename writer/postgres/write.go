@@ -9,6 +9,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/datapump"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/encoding/structure"
 )
 
@@ -358,9 +359,7 @@ func (set *rowSet) checkPadded(s *session) error {
 		if set.rows[i].padded == 0 {
 			continue
 		}
-		var most int // the modifier counts a header of four bytes, and is -1 if there is none
-		err := s.tx.QueryRow(s.ctx, "SELECT atttypmod - 4 FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2",
-			set.table.quoted(), set.columns[i].name).Scan(&most)
+		most, err := pgtable.TextLength(s.ctx, s.tx, set.table.quoted(), set.columns[i].name)
 		if err != nil {
 			return err
 		}

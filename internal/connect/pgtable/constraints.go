@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 )
 
-// ConstantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
+// constantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
 // arrays, and immutable functions of the server itself, which the casts are.
-const ConstantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR|ARRAYCOERCEEXPR|CASETESTEXPR) )'
+const constantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR|ARRAYCOERCEEXPR|CASETESTEXPR) )'
 		AND NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':funcid (\d+)', 'g') f(id) JOIN pg_proc p ON p.oid = id[1]::oid
 			WHERE provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace)
 	THEN pg_get_expr(tree, 0) ELSE '' END`
@@ -63,7 +63,7 @@ SELECT rel, attname::text, CASE WHEN b.typname = 'citext' AND b.typtype = 'b' TH
 	greatest(atttypmod, domains.modifier), coalesce(spelled, ''), coalesce(deterministic, true), coalesce(bytewise, false), getdatabaseencoding() = 'UTF8',
 	coalesce(domains.not_null, false),
 	coalesce((SELECT min(conname::text) FROM pg_constraint WHERE conrelid = attrelid AND contype = 'n' AND conkey[1] = attnum), ''),
-	` + ConstantExpression + `, coalesce(pg_get_expr(tree, CASE attgenerated WHEN '' THEN 0 ELSE attrelid END), '')
+	` + constantExpression + `, coalesce(pg_get_expr(tree, CASE attgenerated WHEN '' THEN 0 ELSE attrelid END), '')
 FROM chain JOIN pg_type b ON b.oid = type AND b.typtype <> 'd' JOIN pg_attribute a ON (attrelid, attnum) = (rel, num) JOIN pg_type t ON t.oid = atttypid
 	LEFT JOIN domains USING (rel, num) LEFT JOIN collations ON id = attcollation LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum),
 	LATERAL (SELECT coalesce(adbin, t.typdefaultbin)) AS d(tree)

@@ -1,11 +1,24 @@
-// Package pgtable converts between the rows of an existing PostgreSQL table and the entries of a
-// space. Imports, readers and the PostgreSQL sink share it, so a row that is loaded and written
-// back is the same row.
+// Package pgtable reads PostgreSQL's catalog, and converts between the rows of an existing table and
+
+// the entries of a space. Imports, readers and the PostgreSQL sink share it, so a row that is loaded
+// and written back is the same row.
 //
 //   - [Describe] reads a [Table] from the catalog.
 //   - [Type] converts one value from and to PostgreSQL's text form, which COPY, pgoutput and
 //     queries all produce. The session must run with [Settings].
 //   - [Codec] converts whole rows and their keys.
+//
+// # The catalog
+//
+// No other package queries the catalog for tables, columns, types, indexes, constraints, triggers or
+// rules. Replication slots, sessions and settings are left to the callers.
+//
+//   - [ReadConstraints] reads all for which some tables may refuse a write, in one batch.
+//   - [ForeignKeyFacts] is the result of every query that lists foreign keys.
+//   - [DescribeForStructs] and [ReadSchema] read a [StructTable], to compare a Go struct with its
+//     table or to generate one.
+//   - Constants whose names end in Query are whole statements, which callers run with their own
+//     retries and batches. Others, such as [ColumnsVersion], are parts of a caller's statement.
 //
 // # Values
 //

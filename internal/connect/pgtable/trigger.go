@@ -54,7 +54,7 @@ func (t *Table) ReadTriggers(ctx context.Context, db Querier) ([]Trigger, error)
 }
 
 // HasTriggersOrRules returns an SQL condition: one of some tables has a trigger that is not disabled, or one of some others has
-// a rule. The arguments are expressions for arrays of OIDs, which it hides from the planner as TraitsStampQuery does.
+// a rule. The arguments are expressions for arrays of OIDs, which it hides from the planner as [TraitsStampQuery] does.
 func HasTriggersOrRules(triggered, ruled string) string {
 	return `EXISTS (SELECT FROM pg_trigger WHERE tgrelid IN (SELECT unnest((SELECT ` + triggered + `::oid[]))) AND NOT tgisinternal AND tgenabled <> 'D')
 		OR EXISTS (SELECT FROM pg_class WHERE oid = ANY ((SELECT ` + ruled + `::oid[])::oid[]) AND relhasrules)`
