@@ -3,6 +3,7 @@ package lint
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 )
 
@@ -38,6 +39,7 @@ func Rules() []Rule {
 		{"compile-once", "Tests do not make the go command compile the engine again.", checkCompileOnce},
 		{"pure", "The core has no goroutine, clock, randomness, I/O, log or lock.", checkPure},
 		{"partition-readers", "Only listed files of grid/cluster read a partition, because they must wait for its log.", checkPartitionReaders},
+		{"catalog", "One package reads what PostgreSQL's catalog says about tables.", checkCatalog},
 		{"init", "No package runs code by being imported.", checkInit},
 		{"file-length", "A file can be read in a sitting.", checkFileLength},
 		{"package-comment", "Every package says what it is.", checkPackageComment},
@@ -189,6 +191,12 @@ var partitionReaders = []string{
 	"internal/capacity/archive.go", "internal/capacity/archive_miss.go", "internal/capacity/archive_refill.go",
 	"internal/cuts/read.go", "internal/group/unlogged.go",
 }
+
+// catalogReaders may query PostgreSQL's catalog. The proofs and the benchmarks look at a database independently of the product.
+var catalogReaders = []string{"internal/connect/pgtable/...", "internal/proof/...", "bench/..."}
+
+// catalogTable matches the tables of that catalog which describe the tables of users.
+var catalogTable = regexp.MustCompile(`\bpg_(attribute|constraint|index|class|type|trigger|rewrite|inherits)\b`)
 
 // fileLinesMax is the length of the longest file. Most should be a third of it.
 // Tests and generated files may be longer: a table grows with what it covers.

@@ -112,6 +112,24 @@ func readsPartition(call *ast.CallExpr) bool {
 	return ok && accessor.Sel.Name == "Changelog"
 }
 
+func checkCatalog(t *Tree) []Finding {
+	var found []Finding
+	for _, pkg := range t.Packages {
+		for _, file := range pkg.Files {
+			if file.Test || within(pkg.Dir, catalogReaders) {
+				continue
+			}
+			for n := range ast.Preorder(file.Syntax) {
+				if literal, ok := n.(*ast.BasicLit); ok && catalogTable.MatchString(literal.Value) {
+					found = append(found, Finding{Path: file.Path, Line: t.line(n.Pos()),
+						Text: fmt.Sprintf("names %s: use a query of internal/connect/pgtable, or add one there", catalogTable.FindString(literal.Value))})
+				}
+			}
+		}
+	}
+	return found
+}
+
 func checkInit(t *Tree) []Finding {
 	var found []Finding
 	for _, pkg := range t.Packages {
