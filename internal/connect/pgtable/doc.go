@@ -1,5 +1,4 @@
 // Package pgtable reads PostgreSQL's catalog, and converts between the rows of an existing table and
-
 // the entries of a space. Imports, readers and the PostgreSQL sink share it, so a row that is loaded
 // and written back is the same row.
 //
