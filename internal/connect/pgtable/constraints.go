@@ -10,9 +10,9 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/sqlrule"
 )
 
-// ConstantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
+// constantExpression is the text of the default whose parse tree is in a column called tree, if that has only constants,
 // arrays, and immutable functions of the server itself, which the casts are.
-const ConstantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR|ARRAYCOERCEEXPR|CASETESTEXPR) )'
+const constantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND tree::text !~ '\{(?!(CONST|RELABELTYPE|COERCETODOMAIN|FUNCEXPR|ARRAYEXPR|ARRAYCOERCEEXPR|CASETESTEXPR) )'
 		AND NOT EXISTS (SELECT FROM regexp_matches(tree::text, ':funcid (\d+)', 'g') f(id) JOIN pg_proc p ON p.oid = id[1]::oid
 			WHERE provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace)
 	THEN pg_get_expr(tree, 0) ELSE '' END`
@@ -63,7 +63,7 @@ SELECT rel, attname::text, CASE WHEN b.typname = 'citext' AND b.typtype = 'b' TH
 	greatest(atttypmod, domains.modifier), coalesce(spelled, ''), coalesce(deterministic, true), coalesce(bytewise, false), getdatabaseencoding() = 'UTF8',
 	coalesce(domains.not_null, false),
 	coalesce((SELECT min(conname::text) FROM pg_constraint WHERE conrelid = attrelid AND contype = 'n' AND conkey[1] = attnum), ''),
-	` + ConstantExpression + `, coalesce(pg_get_expr(tree, CASE attgenerated WHEN '' THEN 0 ELSE attrelid END), '')
+	` + constantExpression + `, coalesce(pg_get_expr(tree, CASE attgenerated WHEN '' THEN 0 ELSE attrelid END), '')
 FROM chain JOIN pg_type b ON b.oid = type AND b.typtype <> 'd' JOIN pg_attribute a ON (attrelid, attnum) = (rel, num) JOIN pg_type t ON t.oid = atttypid
 	LEFT JOIN domains USING (rel, num) LEFT JOIN collations ON id = attcollation LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum),
 	LATERAL (SELECT coalesce(adbin, t.typdefaultbin)) AS d(tree)
@@ -88,28 +88,6 @@ SELECT root, indexrelid, relname::text, (SELECT amname::text FROM pg_am WHERE oi
 	coalesce(pg_get_expr(indpred, indrelid), '')
 FROM family JOIN pg_index i ON indrelid = member JOIN pg_class c ON c.oid = indexrelid
 WHERE member = root OR NOT relispartition ORDER BY 1, NOT indisprimary, 3`
-
-	// A foreign key has a copy for each partition on either side, which is left out unless that partition is all that the caller has.
-	foreignKeysQuery = `
-SELECT conrelid, confrelid, conindid, conname::text, (SELECT relname::text FROM pg_class WHERE oid = conrelid), (SELECT relname::text FROM pg_class WHERE oid = confrelid),
-	ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = conrelid AND attnum = n ORDER BY at),
-	ARRAY(SELECT attname::text FROM unnest(confkey) WITH ORDINALITY k(n, at) JOIN pg_attribute ON attrelid = confrelid AND attnum = n ORDER BY at),
-	convalidated, confmatchtype = 'f', confupdtype IN ('c', 'n', 'd'), coalesce(NOT to_jsonb(conkey) <@ nullif(to_jsonb(c)->'confdelsetcols', 'null'), false), confdeltype::text,
-	coalesce((to_jsonb(c)->>'conenforced')::bool, true)
-FROM pg_constraint c WHERE contype = 'f' AND (conrelid = ANY ($1) OR confrelid = ANY ($1)) AND NOT EXISTS (
-	SELECT FROM pg_constraint p WHERE p.oid = c.conparentid AND CASE WHEN p.conrelid = c.conrelid THEN c.confrelid ELSE c.conrelid END <> ALL ($1))
-ORDER BY 4, 1`
-
-	// In tgtype, 1 marks a trigger for each row, 2 BEFORE, 4 INSERT, 8 DELETE and 16 UPDATE. A rule's event is 2 for UPDATE, 3 for
-	// INSERT and 4 for DELETE.
-	triggerFactsQuery = family + `
-SELECT DISTINCT root, tgname::text, false, tgtype & 3 = 3, tgtype & 4 <> 0, tgtype & 16 <> 0, tgtype & 8 <> 0, lanname::text, prosrc,
-	encode(tgargs, 'escape'), CASE WHEN tgqual IS NULL THEN '' ELSE substring(pg_get_triggerdef(t.oid) FROM ' WHEN (\(.*\)) EXECUTE ') END
-FROM family JOIN pg_trigger t ON tgrelid = member JOIN pg_proc p ON p.oid = tgfoid JOIN pg_language l ON l.oid = prolang
-WHERE NOT tgisinternal AND tgenabled IN ('O', 'A')
-UNION ALL SELECT root, rulename::text, true, is_instead, ev_type = '3', ev_type = '2', ev_type = '4', '', '', '', ''
-FROM family JOIN pg_rewrite ON ev_class = root AND member = root WHERE ev_enabled IN ('O', 'A')
-ORDER BY 1, 2`
 
 	// A table is complete if it has a default partition, or one for every remainder of its hash. The shares are exact for the
 	// usual moduli, and no rounding hides a missing one.
@@ -199,29 +177,6 @@ type IndexFacts struct {
 // Columns returns the Parts that are compared.
 func (x *IndexFacts) Columns() []string { return x.Parts[:x.Keys:x.Keys] }
 
-// ForeignKeyFacts is about a foreign key from or to one of the tables.
-type ForeignKeyFacts struct {
-	Table, Parent, Index                 uint32
-	Name, TableName, ParentName          string
-	Columns, ParentColumns               []string
-	Valid, MatchFull, OnUpdate, SetsSome bool
-	OnDelete                             string
-	Enforced                             bool
-}
-
-// TriggerFacts is about an enabled trigger or rule of a table, or a trigger of one of its partitions.
-type TriggerFacts struct {
-	Table uint32
-	Name  string
-	Rule  bool
-	// Replaces says that it can change or skip the row: it runs before each row, or instead of the statement.
-	Replaces               bool
-	Insert, Update, Delete bool
-	Language, Source       string
-	// Arguments has \000 after each. When is its condition, or empty.
-	Arguments, When string
-}
-
 // PartitionFacts is about a partitioned table, or a partitioned partition of it, that may have no partition for a row.
 type PartitionFacts struct {
 	Table uint32
@@ -240,12 +195,9 @@ type LocalFacts struct {
 }
 
 // ConstraintsVersion returns a text that changes whenever the result of [ReadConstraints] may have. The names are quoted.
-func ConstraintsVersion(ctx context.Context, db Querier, names []string) (string, error) {
-	rows, err := db.Query(ctx, constraintsVersionQuery, names)
-	if err != nil {
-		return "", err
-	}
-	return pgx.CollectOneRow(rows, pgx.RowTo[string])
+func ConstraintsVersion(ctx context.Context, db Querier, names []string) (version string, err error) {
+	err = db.QueryRow(ctx, constraintsVersionQuery, names).Scan(&version)
+	return version, err
 }
 
 // ReadConstraints takes one batch, which is a transaction, for all tables. It takes a second one if they ignore the case of text.
@@ -307,11 +259,4 @@ func (c *Constraints) readFoldings(ctx context.Context, db Querier) error {
 		return nil
 	}
 	return db.SendBatch(ctx, b).Close()
-}
-
-func collectInto[T any](query *pgx.QueuedQuery, into *[]T) {
-	query.Query(func(rows pgx.Rows) (err error) {
-		*into, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
-		return err
-	})
 }
