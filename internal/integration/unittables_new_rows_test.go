@@ -96,7 +96,8 @@ func TestNewRowsOnlyListsInexactConstraints(t *testing.T) {
 			}
 		}
 	}
-	if strings.Join(left, " ") != "orders_buyer_key" {
+	// The foreign key concerns the delete of an order, which may have lines that are not loaded.
+	if strings.Join(left, " ") != "orders_buyer_key order_lines_order_id_fkey" {
 		t.Errorf("the database is left to check %q", left)
 	}
 }

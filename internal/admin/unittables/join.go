@@ -22,6 +22,8 @@ const (
 	retryPause = time.Second
 	// misfitPause is the pause of a member whose structs do not fit their tables, before it asks again.
 	misfitPause = 2 * time.Second
+	// migrationWait limits how long that member then waits for the reader. It is a part of the declarations' lease.
+	migrationWait = instanceLease / 2
 	// keeperPatience is how long a worker waits for any member to have a database.
 	keeperPatience = 30 * time.Second
 	leaveTimeout   = time.Second
@@ -128,6 +130,7 @@ func (p *Presence) askMembers(ctx context.Context, waiting func(string)) (none b
 // awaitAnswer publishes the declarations, and waits for a keeper's answer. A member asks its own keeper.
 func (p *Presence) awaitAnswer(ctx context.Context, waiting func(string)) error {
 	var published time.Time
+	var migrated bool
 	for {
 		if time.Since(published) > instanceLease/3 {
 			if err := p.publish(ctx); err != nil {
@@ -151,7 +154,11 @@ func (p *Presence) awaitAnswer(ctx context.Context, waiting func(string)) error 
 			// A refusal is final for its key, so the member asks again under another.
 			p.withdraw(ctx)
 			p.self.drawKey()
+			migrated = true
 			published, why, pause = time.Time{}, "its tables cannot be used: "+strings.Join(problems, "; "), misfitPause
+		case answered && migrated:
+			p.awaitMigration(ctx)
+			return nil
 		case answered, p.self.worker && (s.NoDatabase || p.fits(&s)):
 			return nil
 		}
@@ -159,6 +166,14 @@ func (p *Presence) awaitAnswer(ctx context.Context, waiting func(string)) error 
 			return fmt.Errorf("%s: %w", why, ctx.Err())
 		}
 	}
+}
+
+// awaitMigration gives the reader time to follow the migration that has made the tables fit. Until then, the spaces have the
+// constraints from before it, which may refuse every write of the unit.
+func (p *Presence) awaitMigration(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, migrationWait)
+	defer cancel()
+	_ = p.g.WaitReader(ctx, p.self.Name) // a reader that loads or fails keeps no unit from starting
 }
 
 // fits reports whether the reader has all tables as they are declared, so that a worker need not wait for an answer.
