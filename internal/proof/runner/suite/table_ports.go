@@ -44,6 +44,11 @@ func connectors() []Suite {
 			steps: runs(proof(oracle, "FrameworksSchemas", uncached+"-oracle.schemas=40 -oracle.transactions=2500 -oracle.round=250")),
 		},
 		{
+			Name: "frameworks-newest", About: "a quarter of `frameworks` on PostgreSQL 18 from conda-forge, with other schemas",
+			Kind: Long, Needs: []Need{micromamba}, Cores: Computes, Usual: 4 * minute, Builds: binary,
+			steps: runs(sh(install), proof(oracle, "FrameworksSchemas", uncached+"-oracle.seed=41 -oracle.schemas=10 -oracle.transactions=2500 -oracle.round=250").env(newest)),
+		},
+		{
 			Name: "tables-newest", About: "`tables` on PostgreSQL 18 from conda-forge, with other schemas",
 			Kind: Long, Needs: []Need{micromamba}, Cores: Computes, Usual: 30 * minute, Builds: binary,
 			steps: runs(sh(install), proof(oracle, "NeverDiffer", fullOracle+" -oracle.seed=201").env(newest)),
