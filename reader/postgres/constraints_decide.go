@@ -48,6 +48,8 @@ type constrainedTable struct {
 	// replaced has the writes whose row another trigger or a rule may change or skip. The clauses name the first for an insert and a delete.
 	replaced                   source.Writes
 	beforeInsert, beforeDelete string
+	// lagging names a trigger or a rule that may write its rows, which the entries get only later.
+	lagging string
 }
 
 // decide returns the constraints of all tables, without their limits. With assumed, it takes the setting as made for
@@ -57,6 +59,7 @@ func decide(c *pgtable.Constraints, tables []*table, assumed bool) []source.Tabl
 	for _, t := range tables {
 		all[t.codec.Table.OID] = constrained(c, t, t.Constraints || assumed && !t.followed())
 	}
+	noteLagging(&c.Code, all)
 	for i := range c.ForeignKeys {
 		k := &c.ForeignKeys[i]
 		switch child, parent := all[k.Table], all[k.Parent]; {
@@ -109,7 +112,7 @@ func (t *constrainedTable) list(c *pgtable.Constraints) []source.Constraint {
 		return list
 	}
 	list = slices.Concat(list, t.checks(where(c.Checks, func(x *pgtable.CheckFacts) bool { return x.Table == oid })), t.columnConstraints(),
-		t.valueConstraints(), t.rowSize(), t.indexEntries(), t.partitions(where(c.Partitions, func(x *pgtable.PartitionFacts) bool { return x.Table == oid })), t.effects)
+		t.valueConstraints(), t.rowSize(), t.indexEntries(), t.partitions(where(c.Partitions, func(x *pgtable.PartitionFacts) bool { return x.Table == oid })), t.effects, t.laggingRows())
 	for _, x := range where(c.Local, func(x *pgtable.LocalFacts) bool { return x.Table == oid }) {
 		local := source.Constraint{Name: x.Name, Kind: kindPartition, Unchecked: fmt.Sprintf("it concerns only table %s", x.Partition)}
 		if x.Referenced {
@@ -125,6 +128,7 @@ func (t *constrainedTable) list(c *pgtable.Constraints) []source.Constraint {
 	}
 	for i := range list {
 		list[i].Fields = t.inputsOf(list[i].Fields)
+		t.markLagging(&list[i])
 	}
 	return list
 }
@@ -137,6 +141,7 @@ func (t *constrainedTable) addForeignKey(k *pgtable.ForeignKeyFacts, parent *con
 		c.Refers = &source.Reference{Space: parent.Space, Fields: parent.inputsOf(k.ParentColumns), Lacks: because(t.newRowsOnly(), "it has only its new rows in the grid")}
 	}
 	if c.Unchecked == "" {
+		c.Partial = cmp.Or(t.lagging, parent.lagging)
 		c.NeedsRules = !k.Valid // an earlier release would keep searching for the parents of old rows
 		x := parent.index(k.Index)
 		order := x.Columns()

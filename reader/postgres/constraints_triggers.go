@@ -1,11 +1,13 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/connect/pgtable"
 	"github.com/spacegrid/spacegrid/internal/connect/source"
 )
@@ -93,4 +95,44 @@ func (t *constrainedTable) addTrigger(x *pgtable.TriggerFacts) {
 		}
 	}
 	t.effects = append(t.effects, c)
+}
+
+// noteLagging finds the tables that the grid's writes may change through a trigger or a rule that is neither certain nor accepted.
+func noteLagging(code *pgtable.Code, all map[uint32]*constrainedTable) {
+	var written []uint32
+	for oid, t := range all {
+		if !t.followed() {
+			written = append(written, oid)
+		}
+	}
+	found := reachOf(code, written, func(oid uint32, name string) bool {
+		t := all[oid]
+		if t == nil {
+			return false
+		}
+		named := where(t.effects, func(c *source.Constraint) bool { return c.Name == name })
+		return named != nil && (slices.Contains(t.Accept, name) || !slices.ContainsFunc(named, func(c source.Constraint) bool { return c.Unchecked != "" }))
+	})
+	for oid, t := range all {
+		if writer := found.writerOf(oid); writer != "" {
+			t.lagging = fmt.Sprintf("%s may write %s, whose entries get that only later", writer, t)
+		}
+	}
+}
+
+// laggingRows returns a constraint for the writes whose row may be gone, or have other values than the entry from which they start.
+func (t *constrainedTable) laggingRows() []source.Constraint {
+	if t.lagging == "" {
+		return nil
+	}
+	return []source.Constraint{{Name: t.Space + "_rows", Kind: kindTrigger, On: source.Updates | source.Deletes, Partial: t.lagging}}
+}
+
+// markLagging makes a constraint Partial if it depends on more than one written value, and the entries may lack the others.
+func (t *constrainedTable) markLagging(c *source.Constraint) {
+	spans := slices.Contains([]string{source.KindPrimaryKey, space.Unique.String(), space.ForeignKey.String(), kindExclusion}, c.Kind)
+	computes := slices.Contains([]string{space.Check.String(), kindIndex, kindPartition}, c.Kind)
+	if t.lagging != "" && (spans || computes && len(c.Fields) != 1) {
+		c.Partial, c.NullPasses = cmp.Or(c.Partial, t.lagging), false
+	}
 }

@@ -22,7 +22,7 @@ const constantExpression = `CASE WHEN attgenerated = '' AND attidentity = '' AND
 const constraintsVersionQuery = `
 WITH RECURSIVE roots AS MATERIALIZED (SELECT to_regclass(name)::oid AS id FROM unnest($1::text[]) name),
 tables(id) AS (TABLE roots UNION SELECT inhrelid FROM pg_inherits JOIN tables ON inhparent = id)
-SELECT md5(concat(ARRAY(TABLE roots), string_agg(part, ' ' ORDER BY part))) FROM (
+SELECT md5(concat(ARRAY(TABLE roots), ` + codeVersion + `, string_agg(part, ' ' ORDER BY part))) FROM (
 	SELECT concat('a', attrelid, ':', attnum, ':', xmin) FROM pg_attribute WHERE attrelid IN (TABLE tables) AND attnum > 0
 	UNION ALL SELECT concat('c', oid, ':', xmin) FROM pg_constraint WHERE conrelid IN (TABLE tables) OR confrelid IN (TABLE tables) OR contypid <> 0
 	UNION ALL SELECT concat('i', relname, ':', i.xmin) FROM pg_index i JOIN pg_class c ON c.oid = indexrelid WHERE indrelid IN (TABLE tables)
@@ -122,6 +122,7 @@ type Constraints struct {
 	Triggers    []TriggerFacts
 	Partitions  []PartitionFacts
 	Local       []LocalFacts
+	Code        Code
 	// Foldings has the result of sqlrule.Folding for the collations that lower or citext may need, by their names.
 	Foldings map[string]string
 }
@@ -212,6 +213,7 @@ func ReadConstraints(ctx context.Context, db Querier, oids []uint32) (*Constrain
 	collectInto(b.Queue(triggerFactsQuery, oids), &c.Triggers)
 	collectInto(b.Queue(partitionFactsQuery, oids), &c.Partitions)
 	collectInto(b.Queue(localFactsQuery, oids), &c.Local)
+	c.Code.queue(b)
 	err := db.SendBatch(ctx, b).Close()
 	if err == nil {
 		err = c.readFoldings(ctx, db)

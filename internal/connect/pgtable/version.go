@@ -31,11 +31,11 @@ const ColumnsDigestQuery = `
 SELECT md5(coalesce(string_agg(concat(attrelid, ':', xmin), ',' ORDER BY attnum), '')) FROM pg_attribute WHERE attrelid = to_regclass($1)`
 
 // CatalogStampQuery fingerprints the catalog's rows about the tables named in $1 and their partitions, and all domains, enums,
-// triggers and publications. It takes no lock on the tables.
+// triggers, their [Code] and publications. It takes no lock on the tables.
 const CatalogStampQuery = `
 WITH RECURSIVE roots AS MATERIALIZED (SELECT to_regclass(name)::oid AS id FROM unnest($1::text[]) name),
 tree(id) AS (TABLE roots UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id)
-SELECT md5(concat(ARRAY(TABLE roots),
+SELECT md5(concat(ARRAY(TABLE roots), ` + codeVersion + `,
 	ARRAY(SELECT concat_ws(':', oid, xmin, relfilenode, relhasrules) FROM pg_class WHERE oid = ANY (ids) ORDER BY oid),
 	ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = ANY (ids) AND attnum > 0 ORDER BY attrelid, attnum),
 	ARRAY(SELECT concat(xmin, ':', indexrelid::regclass) FROM pg_index WHERE indrelid = ANY (ids) ORDER BY indexrelid),
