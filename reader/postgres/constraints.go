@@ -53,7 +53,11 @@ func readConstraints(ctx context.Context, q pgtable.Querier, tables []*table) (*
 	for _, t := range tables {
 		oids = append(oids, t.codec.Table.OID)
 	}
-	return pgtable.ReadConstraints(ctx, q, oids)
+	catalog, err := pgtable.ReadConstraints(ctx, q, oids)
+	if err != nil {
+		return nil, err
+	}
+	return catalog, forgetCutDefaults(ctx, q, catalog, tables)
 }
 
 // currentTables returns the description of every table. It reads again those that have been altered.

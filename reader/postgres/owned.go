@@ -130,14 +130,16 @@ func (db *database) constantDefault(ctx context.Context, t *table, c *pgtable.Co
 	if expression == "" {
 		return nil, nil
 	}
+	if holds, err := holdsDefault(ctx, db.pool, c, expression); !holds {
+		return nil, err
+	}
 	var unfit error
 	err = db.query(ctx, t, fmt.Sprintf("SELECT (%s)::%s", expression, c.Type.Name), nil, func(row [][]byte) {
 		if value = msgp.AppendNil(nil); row[0] != nil {
 			value, unfit = c.Type.AppendValue(nil, row[0])
 		}
 	})
-	// The server has refused the value, or a type that the role may not name.
-	if state := sqlState(err); strings.HasPrefix(state, dataException) || strings.HasPrefix(state, integrityViolation) || strings.HasPrefix(state, invalidStatement) {
+	if refusesValue(err) {
 		return nil, nil
 	}
 	if unfit != nil || len(value) > maxDefaultBytes {
