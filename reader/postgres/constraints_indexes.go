@@ -31,6 +31,9 @@ func (t *constrainedTable) uniques() (list []source.Constraint) {
 }
 
 func (t *constrainedTable) unique(x *pgtable.IndexFacts) source.Constraint {
+	if x.Unique && !x.NullsEqual && t.getsOnlyNulls(x) {
+		return source.Constraint{Name: x.Name, Kind: space.Unique.String(), Fields: x.Columns()}
+	}
 	c := source.Constraint{Name: x.Name, Kind: space.Unique.String(), Fields: t.fieldsOf(x), Unchecked: t.whyNotWhole(), Partial: t.whyPartial(x)}
 	c.NullPasses = !x.NullsEqual && slices.Equal(c.Fields, x.Columns()) && !slices.Contains(x.Columns(), "") && t.staysNull(c.Fields)
 	if x.Primary {
@@ -58,6 +61,15 @@ func (t *constrainedTable) unique(x *pgtable.IndexFacts) source.Constraint {
 		t.addKeyRule(&c)
 	}
 	return c
+}
+
+// getsOnlyNulls reports whether an index reads nothing but columns that the grid's inserts leave null, and its updates as they are.
+func (t *constrainedTable) getsOnlyNulls(x *pgtable.IndexFacts) bool {
+	read := t.fieldsOf(x)
+	return read != nil && t.replaced == 0 && !slices.ContainsFunc(slices.Concat(read, x.Parts), func(name string) bool {
+		c := t.codec.Table.Column(name) // nil for an expression
+		return c == nil || t.codec.Position(name) >= 0 || c.Default || c.Generated || t.stamped[name] != ""
+	})
 }
 
 // citextClass is the operator class that compares a citext without its case.
@@ -183,7 +195,8 @@ func (t *constrainedTable) indexEntries() (list []source.Constraint) {
 		}
 		entry := indexEntry{compiler: pgexpr.Compiler{Operand: t.anyOperand}}
 		err := entry.read(t, x)
-		if err == nil && !entry.fails && entry.unbounded == 0 && sqlrule.EntryBytes+entry.fixed+entry.bounded <= sqlrule.MaxIndexBytes {
+		fits := entry.unbounded == 0 && sqlrule.EntryBytes+entry.fixed+entry.bounded <= sqlrule.MaxIndexBytes
+		if err == nil && !entry.fails && (fits || t.getsOnlyNulls(x)) {
 			continue
 		}
 		c := source.Constraint{Name: x.Name, Kind: kindIndex, Refinement: source.Refinement{NeedsRules: true}}
