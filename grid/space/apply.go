@@ -364,6 +364,9 @@ func (p *Partition) prepareWrite(sp *entries, o *Op, i int) Code {
 	if !sp.def.routed(o.Key, o.Kind, o.Value) || !p.withinLimits(sp, o.Key, o.Kind, e.valueBefore(o.Place.Deleted != 0), value) {
 		return CodeInvalid
 	}
+	if (o.Flags&FlagKeepLease == 0 || !e.exists) && p.refusesLease(sp, o.Key, o.Lease) {
+		return CodeInvalid
+	}
 	if o.Flags&FlagReturn != 0 && e.exists {
 		if e.entry.Kind.IsStructure() {
 			return CodeWrongKind // the caller would not get the elements
@@ -542,6 +545,8 @@ func (p *Partition) prepareChange(sp *entries, o *Op, i int) Code {
 	switch {
 	case code != OK:
 		return code
+	case !e.exists && p.refusesLease(sp, o.Key, o.Lease):
+		return CodeInvalid
 	case outgrown:
 		return p.prepareMapChange(e, o, i, n, deadline)
 	}
@@ -583,6 +588,8 @@ func (p *Partition) prepareRenew(sp *entries, o *Op, i int) Code {
 		return CodeNotFound
 	case o.Match != 0 && !e.is(o.Match):
 		return CodeConflict
+	case p.refusesLease(sp, o.Key, o.Lease):
+		return CodeInvalid
 	}
 	if code := p.unmet(o, e.exists, &e.entry); code != OK {
 		return code

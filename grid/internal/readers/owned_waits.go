@@ -36,6 +36,7 @@ func unchecked(c *source.Constraint) bool { return c.Unchecked != "" || c.Partia
 
 // setWaits gives a definition the rules for the constraints that its table waits for.
 func setWaits(def *space.Definition, table *source.Table, constraints *source.TableConstraints, list []source.Constraint) {
+	guardKey(def, table, list)
 	var rules []waitrule.Rule
 	for i := range list {
 		if c := &list[i]; table.Wait && unchecked(c) && !slices.Contains(table.Accept, c.Name) {

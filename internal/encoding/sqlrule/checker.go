@@ -15,6 +15,7 @@ type Checker struct {
 	values      map[string]*columnType // by field
 	key         *keyRule
 	expressions []expressionRule
+	noLease     string
 }
 
 type expressionRule struct {
@@ -43,6 +44,8 @@ func compile(list []Rule) (*Checker, error) {
 			c.values[r.Fields[0]], err = parseType(r.Text)
 		case r.Kind == Key:
 			c.key, err = parseKeyRule(&r)
+		case r.Kind == NoLease:
+			c.noLease = r.Name
 		case r.Kind == Check, r.Kind == Index:
 			x := expressionRule{Rule: r}
 			x.root, err = parseExpression(r.Text, len(r.Fields))
@@ -56,6 +59,9 @@ func compile(list []Rule) (*Checker, error) {
 	}
 	return c, nil
 }
+
+// NoLease returns the name of the rule of that kind, or "" if there is none.
+func (c *Checker) NoLease() string { return c.noLease }
 
 // Violation returns the first rule that the fields of an entry break, or nil. before has the fields that they replace,
 // or is nil.

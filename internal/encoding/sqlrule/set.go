@@ -11,10 +11,11 @@ type Kind uint8
 // The kinds. Their numbers are stored. All but a Check pass a write that leaves their fields or its key as they are,
 // because the table holds those already.
 const (
-	Value Kind = iota + 1 // the one field is of the type in Text
-	Check                 // the expression in Text is not false, and does not fail
-	Index                 // the expression in Text does not fail, and gives at most MaxIndexBytes
-	Key                   // the key spells a value for each field; Text has their types, separated by blanks
+	Value   Kind = iota + 1 // the one field is of the type in Text
+	Check                   // the expression in Text is not false, and does not fail
+	Index                   // the expression in Text does not fail, and gives at most MaxIndexBytes
+	Key                     // the key spells a value for each field; Text has their types, separated by blanks
+	NoLease                 // a write asks for no lease; Name is that of the key's constraint
 )
 
 // Rule is one demand on an entry.
