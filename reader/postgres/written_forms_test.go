@@ -329,7 +329,10 @@ func TestAllThatTheDatabaseMayRefuseIsListed(t *testing.T) {
 		"fired check recent [] 0 false", fmt.Sprint("fired trigger vet [] ", update, " false"), fmt.Sprint("fired trigger hide [] ", update, " false"),
 		fmt.Sprint("fired trigger audit [] ", insert|remove, " false"), fmt.Sprint("fired rule tell [] ", remove, " false"),
 		fmt.Sprint("fired referenced to_fired [n] ", update|remove, " false"),
-		"early unique early_n_key [n] 0 true", "early foreign-key to_fired [fired] 0 true", fmt.Sprint("early trigger first [] ", insert, " false"),
+		"early unique early_n_key [n] 0 false", "early foreign-key to_fired [fired] 0 false", fmt.Sprint("early trigger first [] ", insert, " false"),
+		fmt.Sprint("early primary-key early_pkey [id] ", insert, " false"), fmt.Sprint("early trigger early_rows [] ", update|remove, " false"),
+		fmt.Sprint("fired primary-key fired_pkey [id] ", insert, " false"), fmt.Sprint("fired trigger fired_rows [] ", update|remove, " false"),
+		"fired unique fired_n_key [n] 0 false",
 		"split partition split_partition [id] 0 false", "split partition own [] 0 false", "split unique own_n [n] 0 true", "broad size broad_row_size [] 0 false",
 		fmt.Sprint("guarded policy guarded_row_security [] ", insert|update|remove, " false"),
 	}
