@@ -23,7 +23,7 @@ func holdsDefault(ctx context.Context, q pgtable.Querier, c *pgtable.Column, exp
 	if expression == "" || (limit.Rules&space.LimitText == 0 || limit.Max == 0) && !strings.HasPrefix(c.Type.Name, "bit") {
 		return true, nil
 	}
-	if literal := textLiteral.FindStringSubmatch(expression); literal != nil && int64(utf8.RuneCountInString(literal[1])) <= limit.Max {
+	if literal := textLiteral.FindStringSubmatch(expression); len(literal) > 1 && int64(utf8.RuneCountInString(literal[1])) <= limit.Max {
 		return true, nil
 	}
 	var rows int

@@ -54,7 +54,7 @@ func TestWhichTablesATriggerMayWrite(t *testing.T) {
 		CREATE TABLE t (id int PRIMARY KEY, at timestamptz); CREATE TABLE log (what text);
 		CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.at = now(); RETURN NEW; END';
 		CREATE TRIGGER touch BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION touch();
-		CREATE TABLE a (id int PRIMARY KEY); CREATE VIEW "Some View" AS SELECT * FROM a;
+		CREATE TABLE a (id int PRIMARY KEY); CREATE VIEW "Some View" AS SELECT id FROM a;
 		CREATE TABLE kid (id int PRIMARY KEY, a int CONSTRAINT of_a REFERENCES a);
 		CREATE TABLE outside (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY, parent int REFERENCES outside ON DELETE CASCADE);
 		CREATE TABLE c (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE rest PARTITION OF c DEFAULT;
