@@ -53,6 +53,8 @@ const (
 	Outdated ObjectionKind = "outdated"
 	// Undecided means that the database cannot decide now.
 	Undecided ObjectionKind = "undecided"
+	// Locked means that another session of the database is in the way. The transaction runs again after a pause.
+	Locked ObjectionKind = "locked"
 	// NotFirst means that the proposal must be tried in a transaction of the database that has not written yet.
 	NotFirst ObjectionKind = "not-first"
 )
