@@ -34,15 +34,18 @@ const (
 	// Referenced is the other side of a ForeignKey, which the grid keeps in the definition of its Parent.
 	// Its Fields are those of this space, and its Parent and ParentFields name the space that refers to them.
 	Referenced
+	// Exclusion is an exclusion constraint of a table. Only the database checks it, so only a ConstraintError has this kind.
+	Exclusion
 )
 
 var constraintWords = [...]string{
 	Unique: "unique", ForeignKey: "foreign-key", Check: "check", NotNull: "not-null", MaxLength: "max-length", Referenced: "referenced",
+	Exclusion: "exclusion",
 }
 
 // String returns the word used in listings and in JSON.
 func (k ConstraintKind) String() string {
-	if k >= Unique && k <= Referenced {
+	if k >= Unique && k <= Exclusion {
 		return constraintWords[k]
 	}
 	return fmt.Sprintf("constraint(%d)", uint8(k))

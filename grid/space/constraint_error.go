@@ -20,7 +20,7 @@ type ConstraintError struct {
 
 // Sentinels for errors.Is. Each matches the violations of all constraints of its kinds.
 var (
-	ErrDuplicate  error = violated{Unique}
+	ErrDuplicate  error = violated{Unique, Exclusion}
 	ErrForeignKey error = violated{ForeignKey}
 	ErrCheck      error = violated{Check, NotNull, MaxLength}
 )
@@ -65,8 +65,8 @@ func (e *Error) violates(kinds violated) bool {
 // constraint is the inverse of because.
 func (e *Error) constraint() (c ConstraintError, ok bool) {
 	word, rest, _ := strings.Cut(e.Detail, " constraint ")
-	for kind := Unique; kind < Referenced; kind++ {
-		if word == kind.String() {
+	for kind := Unique; kind <= Exclusion; kind++ {
+		if kind != Referenced && word == kind.String() {
 			c.Kind = kind
 		}
 	}
