@@ -20,6 +20,10 @@ import (
 const (
 	uncheckedDetail = "has constraints that this operation cannot check"
 	uncheckedHint   = "nothing was written; write or delete by key, or in a transaction, which needs a client of version 0.7 or later"
+
+	// cannotWaitDetail ends like uncheckedDetail, by which clients recognize both.
+	cannotWaitDetail = "waits for its database, which " + uncheckedDetail
+	cannotWaitHint   = "nothing was written; a take or a change by a filter and a clear cannot wait for the database: find the entries, then change or delete each by its key"
 )
 
 // entryChecks are the constraints of a space that are about one entry, ready for use.
@@ -210,6 +214,8 @@ func (p *Partition) checkMark(sp *entries, o *Op) Code {
 	switch {
 	case !sp.def.needsTransaction(o):
 		return OK
+	case (o.Code == OpTakeMatch || o.Code == OpChangeMatch || o.Code == OpClear) && sp.def.mayWait(o):
+		return p.explain(explainedError(CodeInvalid, fmt.Sprintf("space %q %s", sp.def.Name, cannotWaitDetail)))
 	case !marked:
 		return p.explain(explainedError(CodeInvalid, fmt.Sprintf("space %q %s", sp.def.Name, uncheckedDetail)))
 	case sp.def.outdatedMark(o.Target):

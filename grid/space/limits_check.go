@@ -53,6 +53,8 @@ func explainedError(code Code, detail string) *Error {
 		err.Hint = "nothing was written"
 	case violation:
 		err.Hint = constraintHint
+	case strings.HasSuffix(detail, cannotWaitDetail):
+		err.Hint = cannotWaitHint
 	case strings.HasSuffix(detail, uncheckedDetail):
 		err.Hint = uncheckedHint
 	default:

@@ -155,7 +155,7 @@ func TestTheDatabaseDecidesAWrite(t *testing.T) {
 		}
 		h.wantViolation(h.change("2", grid.Set("first", 11)), grid.ErrDuplicate, "no_overlap")
 		_, err := h.stays.ChangeMatch(h.bounded(), grid.Template{"guest": "bob"}, 1, grid.Set("first", 11))
-		h.wantError(err, grid.ErrInvalid, "cannot check")
+		h.wantError(err, grid.ErrInvalid, "cannot wait for the database", "by its key")
 
 		waits := h.waits()
 		h.must(errors.Join(h.addToTotals(1), h.addToTotals(-1)))
