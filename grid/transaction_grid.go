@@ -37,6 +37,8 @@ type gridSource struct {
 	needsGuards bool
 	// inTransact means that the retry loop of Transact commits the run, so that it can wait for the database.
 	inTransact bool
+	// locked is the backoff of a transaction that has met a lock in the database.
+	locked lockWait
 	// validated means that the run came as far as the validation of its reads.
 	validated bool
 }

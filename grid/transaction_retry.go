@@ -56,6 +56,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 		default:
 			return err
 		}
+		s.locked.await(ctx)
 		queue, queued := s.queue.Retry()
 		onSnapshot = s.prefersSnapshot()
 		if !queued {
@@ -65,7 +66,7 @@ func (g *Grid) transact(ctx context.Context, options hosting.Options, f func(*gr
 		if ctx.Err() != nil {
 			return fmt.Errorf("grid: the transaction met others until its time was up: %w", err)
 		}
-		s = &gridSource{g: g, queue: queue, unversioned: options.Unversioned, port: options.Txn, retried: true, writer: s.writer, needsGuards: s.needsGuards}
+		s = &gridSource{g: g, queue: queue, unversioned: options.Unversioned, port: options.Txn, retried: true, writer: s.writer, needsGuards: s.needsGuards, locked: s.locked}
 	}
 }
 

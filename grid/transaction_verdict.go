@@ -2,10 +2,12 @@ package grid
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
@@ -15,6 +17,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/waitrule"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/network/access"
+	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
 // A transaction whose writes the database might refuse has them decided there before it commits: see package judge. Only the
@@ -22,6 +25,43 @@ import (
 
 // errOwnCommit ends a step of a pipeline, which its port then runs alone.
 var errOwnCommit = errors.New("grid: a transaction that waits for the database shares no commit")
+
+// unnamedConstraint stands in a refusal for a name that the database has not told.
+const unnamedConstraint = "unnamed"
+
+// A transaction whose proposal meets a lock in the database runs again with exponential backoff, until lockPatience has passed.
+// During a pause it has no place in any queue, so it delays nobody.
+const (
+	lockPatience = 2 * time.Second
+	lockPause    = 50 * time.Millisecond
+	lockPauseMax = 500 * time.Millisecond
+)
+
+// lockWait is the state of that backoff, which the runs of a transaction pass on. It is zero until one has met a lock.
+type lockWait struct {
+	until time.Time
+	pause time.Duration
+	// due says that the last run has met one.
+	due bool
+}
+
+// extend notes that a run has met a lock, and reports whether there is time for another.
+func (w *lockWait) extend(now time.Time) bool {
+	if w.until.IsZero() {
+		w.until = now.Add(lockPatience)
+	}
+	w.pause = min(max(2*w.pause, lockPause), lockPauseMax, w.until.Sub(now))
+	w.due = w.pause > 0
+	return w.due
+}
+
+// await makes the pause that is due, if any.
+func (w *lockWait) await(ctx context.Context) {
+	if w.due {
+		w.due = false
+		backoff.Pause(ctx, w.pause)
+	}
+}
 
 // txVerdict is the state of a run that waits for the database.
 type txVerdict struct {
@@ -144,6 +184,7 @@ func (s *gridSource) propose() (*judge.Request, error) {
 	}
 	tx.completePlaces()
 	q := &judge.Request{Reader: v.reader.Number, Cause: judge.Cause{Space: v.cause.ID, Constraint: v.constraint}, Proposal: source.Proposal{Token: v.token}}
+	q.Again = !s.locked.until.IsZero()
 	for _, x := range tx.order {
 		if v.decides(x) {
 			q.Inexact = q.Inexact || x.acks() || x.job != nil && (x.job.version != 0 || x.job.waiting != nil)
@@ -178,17 +219,28 @@ func (s *gridSource) errorOf(o *source.Objection) error {
 	switch o.Kind {
 	case source.Refused:
 		broken := space.ConstraintError(o.Constraint)
-		broken.Space, broken.Name = cmp.Or(broken.Space, v.cause.Name), cmp.Or(broken.Name, v.constraint, "unnamed")
+		broken.Space, broken.Name = cmp.Or(broken.Space, v.cause.Name), cmp.Or(broken.Name, unnamedConstraint)
 		return private.Space.Because(&broken, "the database refuses the transaction: %s", o.Reason)
 	case source.Outdated:
 		s.tx.conflict = &space.Error{Code: space.CodeConflict, Detail: o.Reason}
 		return s.tx.failed(s.tx.conflict)
-	default:
-		return &space.Error{
-			Code:   space.CodeUnreachable,
-			Detail: fmt.Sprintf("the transaction needs a verdict that the database of reader %s cannot give now: %s", v.reader.Reader, o.Reason),
-			Hint:   "nothing was changed; try again later (spacegrid doctor shows the cause)",
+	case source.Locked:
+		err := v.undecided(o, "try again later")
+		if !s.locked.extend(time.Now()) {
+			return err
 		}
+		s.tx.conflict, s.writer = err, true
+		return s.tx.failed(err)
+	default:
+		return v.undecided(o, "try again later (spacegrid doctor shows the cause)")
+	}
+}
+
+func (v *txVerdict) undecided(o *source.Objection, hint string) error {
+	return &space.Error{
+		Code:   space.CodeUnreachable,
+		Detail: fmt.Sprintf("the transaction needs a verdict that the database of reader %s cannot give now: %s", v.reader.Reader, o.Reason),
+		Hint:   "nothing was changed; " + hint,
 	}
 }
 

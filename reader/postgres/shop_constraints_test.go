@@ -170,9 +170,9 @@ func TestConstraintsLeftToTheDatabase(t *testing.T) {
 		s.mentions(plan, strings.TrimSuffix("  "+name+": "+reason, ": ")+map[bool]string{true: "\n"}[reason == ""])
 	}
 	s.refusedBy("is_small", "p", "1", `{"x":1,"y":9}`)
-	s.refusedBy("p_y_not_null", "p", "1", `{"x":1}`)
+	s.refusedBy("y", "p", "1", `{"x":1}`)
 	s.refusedBy("wide_a_not_null", "wide", "1", `{}`)
-	s.refusedBy("", "fired", "1", `{"a":0}`)
+	s.refusedBy("fired_a_check", "fired", "1", `{"a":0}`)
 }
 
 // What the grid accepts at its commit reaches tables whose foreign keys are not deferrable, also if no order of statements would

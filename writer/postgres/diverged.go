@@ -17,12 +17,16 @@ func (r rowSkipping) possible() bool { return r.triggers || r.policies }
 // skipped deals with a statement that has left a row as it was, although its entry differs. key may be nil.
 //
 // A policy withholds a right, so that is a refusal. A trigger is the application's own logic, such as a soft delete, and
-// its transaction commits in SQL, so that is a warning. Policies refuse an insert with an error.
+// its transaction commits in SQL, so that is a warning. Policies refuse an insert with an error. A caller who waits for
+// a row must not be told that it is stored, so a skipped insert or update of a proposal is a refusal too.
 func (s *session) skipped(l *layout, skips rowSkipping, what verb, key []byte) error {
 	name := map[verb]string{verbInsert: "insert", verbUpdate: "update", verbDelete: "delete"}[what]
 	if skips.policies && what != verbInsert {
 		return &fault{"", "the row stays as it was: a row-level security policy hides it from the " + name +
 			" (change the policy and replay the letter, or drop it)"}
+	}
+	if s.proposing && what != verbDelete {
+		return skipError{&fault{"", "a trigger or a rule has skipped the " + name + " of the row"}}
 	}
 	if s.w.diverged.addSkipped(skippedWrite{l.table.String(), name}, key) {
 		s.w.log.Warn("postgres: a trigger has skipped a write, so the row differs from its entry", "sink", s.w.cfg.Name, "table", l.table.String(), "statement", name)

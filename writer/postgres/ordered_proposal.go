@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -30,6 +31,13 @@ const (
 	dropKeptStatement = `DELETE FROM %s.stage WHERE sink = %s AND partition = -3 AND key = ANY ($1)`
 )
 
+// proposalLockTimeout is how long a proposal waits for a lock. It is short, because all others wait behind it.
+const proposalLockTimeout = 20 * time.Millisecond
+
+func setLockTimeout(d time.Duration) string {
+	return fmt.Sprintf("SET LOCAL lock_timeout = %d", d.Milliseconds())
+}
+
 var _ reader.Judge = optionalMethods{}
 
 // Judge implements reader.Judge.
@@ -37,6 +45,7 @@ func (x optionalMethods) Judge(ctx context.Context, fn func(reader.JudgeSession)
 	called := false
 	run := func(o *orderedSession) error {
 		called = true
+		o.proposing = true
 		j := &judgeSession{orderedSession: o}
 		if err := fn(j); err != nil {
 			return err
@@ -71,7 +80,7 @@ func (j *judgeSession) Try(p *reader.Proposal) (*reader.Objection, error) {
 	if err := j.makeSteps([]*transaction{t}, nil); err != nil {
 		return nil, err
 	}
-	if _, err := j.tx.Exec(j.ctx, "SAVEPOINT proposal"); err != nil {
+	if _, err := j.tx.Exec(j.ctx, "SAVEPOINT proposal; "+setLockTimeout(proposalLockTimeout)); err != nil {
 		return nil, err
 	}
 	j.tokens, j.partitions, j.cascadedBefore = append(j.tokens, p.Token), append(j.partitions, int32(notePartition)), maps.Clone(j.cascaded)
@@ -82,7 +91,7 @@ func (j *judgeSession) Try(p *reader.Proposal) (*reader.Objection, error) {
 	}
 	switch {
 	case sqlStateOf(err) == lockNotAvailable:
-		objection = &reader.Objection{Kind: reader.Undecided, Reason: "another session of the database has locked a row or a table that it needs"}
+		objection = &reader.Objection{Kind: reader.Locked, Reason: "another session of the database has locked a row or a table that it needs"}
 	case err != nil:
 		return nil, err
 	case objection == nil:
@@ -92,7 +101,7 @@ func (j *judgeSession) Try(p *reader.Proposal) (*reader.Objection, error) {
 }
 
 func (j *judgeSession) Keep() error {
-	_, err := j.tx.Exec(j.ctx, "RELEASE SAVEPOINT proposal")
+	_, err := j.tx.Exec(j.ctx, "RELEASE SAVEPOINT proposal; "+setLockTimeout(lockTimeout))
 	return err
 }
 
@@ -161,7 +170,11 @@ func (o *orderedSession) writeProposal(t *transaction) (_ *reader.Objection, err
 	case o.needsNewTransaction(err):
 		return &reader.Objection{Kind: reader.NotFirst}, nil
 	case refusal(err):
-		return objectionOf(err), nil
+		objection, why := objectionOf(err), err
+		if err = nil; objection.Kind == reader.Refused && objection.Constraint.Name == "" {
+			objection.Constraint.Name, err = o.blame(t, why)
+		}
+		return objection, err
 	case err == nil && shared != nil:
 		err = o.recordRows(shared, txns)
 	}
@@ -208,7 +221,7 @@ func objectionOf(why error) *reader.Objection {
 	return x
 }
 
-// lockNotAvailable is the SQLSTATE after lockTimeout.
+// lockNotAvailable is the SQLSTATE after a lock timeout.
 const lockNotAvailable = "55P03"
 
 func sqlStateOf(err error) string {
@@ -220,8 +233,10 @@ func sqlStateOf(err error) string {
 
 func constraintKindOf(sqlState string) space.ConstraintKind {
 	switch sqlState {
-	case "23505", "23P01": // an exclusion constraint too says that a value is taken
+	case "23505":
 		return space.Unique
+	case "23P01":
+		return space.Exclusion
 	case "23503", "23001":
 		return space.ForeignKey
 	case "23502":

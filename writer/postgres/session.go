@@ -18,6 +18,8 @@ type session struct {
 	w   *Writer
 	// histories of the partitions that are written, for the journal
 	histories map[space.PartitionID]space.History
+	// proposing says that the grid has not committed what is written, so a refusal reaches its caller.
+	proposing bool
 }
 
 func (w *Writer) session(ctx context.Context, c *catalog, tx pgx.Tx) *session {

@@ -121,7 +121,7 @@ func (h *Host) enqueue(p *proposal) error {
 	case len(h.queue) >= maxQueued:
 		return fmt.Errorf("%w: %d transactions wait for the database", rpc.ErrOverloaded, maxQueued)
 	}
-	if len(p.Writes) > 0 && (len(h.causes) < maxCauses || h.causes[p.Cause] > 0) {
+	if len(p.Writes) > 0 && !p.Again && (len(h.causes) < maxCauses || h.causes[p.Cause] > 0) {
 		h.causes[p.Cause]++
 	}
 	if h.queue = append(h.queue, p); !h.running {

@@ -21,6 +21,8 @@ type Request struct {
 	source.Proposal
 	// Cause says why the transaction waits.
 	Cause Cause `json:"cause,omitzero"`
+	// Again says that an earlier proposal of the transaction has met a lock. It is not counted once more.
+	Again bool `json:"again,omitempty"`
 	// Inexact says that the committed changes may differ from the proposal. Its rows are then rolled back in any case.
 	Inexact bool `json:"inexact,omitempty"`
 
