@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/gateway/form"
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
 	"github.com/spacegrid/spacegrid/internal/service/snapshot"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 	"github.com/spacegrid/spacegrid/internal/sys/seal"
@@ -46,6 +47,8 @@ func errorText(err error) string {
 		return "NOAUTH " + err.Error()
 	case errors.Is(err, grid.ErrDenied):
 		return "NOPERM " + err.Error()
+	case unreachableCause(err) != "":
+		return "UNAVAILABLE The command had no effect: " + unreachableCause(err)
 	case errors.As(err, &refused) && refused.Code == space.CodeUnreachable:
 		return "UNAVAILABLE The row is not in memory, and its database does not answer. The command had no effect."
 	case errors.Is(err, snapshot.ErrLost):
@@ -65,6 +68,21 @@ func errorText(err error) string {
 		return refusalText(refused)
 	}
 	return "ERR " + err.Error()
+}
+
+// unreachableCause returns why a database could not serve a command, or "" if err does not say that. The error of a checked
+// write arrives from the leader as text.
+func unreachableCause(err error) string {
+	var text string
+	if refused, ok := errors.AsType[*space.Error](err); ok {
+		text = refused.Error()
+	} else if sent, ok := errors.AsType[*dispatch.TransientError](err); ok {
+		text = sent.Message
+	}
+	if cause, ok := strings.CutPrefix(text, (&space.Error{Code: space.CodeUnreachable}).Error()+": "); ok {
+		return cause
+	}
+	return ""
 }
 
 // refusalTexts are the replies for the result codes that clients branch on.
