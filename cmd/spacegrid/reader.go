@@ -52,8 +52,9 @@ func (a *app) readerPlanCommand() *cobra.Command {
 		Long: `Plan reads the database's catalog, and prints settings with the keys and indexes of the
 tables. Comments name the grants that the reader needs, the triggers and cascades that
 change rows of the grid, and who checks each constraint. For the grid's tables it sets
-constraints, and follow if the server and the role allow that. It changes nothing, and
-needs no grid.`,
+constraints and wait, and follow if the server and the role allow that. With wait, a write
+that only the database can check waits for its verdict. Plan changes nothing, and needs no
+grid.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, tables []string) error {
 			if o := source.Owner(owner); o != source.OwnerDatabase && o != source.OwnerGrid && o != source.OwnerShared {
