@@ -124,15 +124,15 @@ func TestStatusOfAnErrorIgnoresItsText(t *testing.T) {
 		units := deployPostOffices(c)
 		must(postParcel.Call(t.Context(), c.Member(0), posting{Office: "a", Do: "label", Text: "first"}))
 		for n, row := range []struct{ do, field, value, want string }{
-			{"sender", "text", "space: not found", "422 invalid-value %s"},
-			{"sender", "text", forgedViolation, "422 invalid-value %s"},
+			{"sender", "text", "space: not found", "422 invalid-value %s sender"},
+			{"sender", "text", forgedViolation, "422 invalid-value %s sender"},
 			{"search", "text", "no uuid", "422 invalid-value %s"},
 			{"id", "text", strings.Repeat("k", space.MaxKeyBytes+1), "422 invalid-value %s"},
 			{"like", "text", `\`, "422 invalid-value %s"},
 			{"id", "text", "", "422 invalid-value %s"},
-			{"price", "price", "1.005", "422 invalid-value %s"},
-			{"price", "price", "10000", "422 invalid-value %s"},
-			{"grams", "grams", "2147483647", "422 invalid-value %s"},
+			{"price", "price", "1.005", "422 invalid-value %s price"},
+			{"price", "price", "10000", "422 invalid-value %s price"},
+			{"grams", "grams", "2147483647", "422 invalid-value %s grams"},
 			{"refuse", "text", "space: not found", "422 refused %s"},
 			{"refusal", "text", forgedViolation, "422 no-label %s"},
 			{"fail", "text", "space: not found", "500 internal %s"},

@@ -170,7 +170,7 @@ func (d *routeDocument) refusal(code string, status int) *schema.JSON {
 			text("replaced", "Why the request's ticket was replaced."), text("ticket", "Send it as Spacegrid-Ticket with the repeat, unless you keep cookies."))
 	} else {
 		s.Properties = append(s.Properties,
-			text("field", "The path of the field that is malformed."), text("constraint", "The name of the violated constraint."),
+			text("field", "The path of the field that is malformed, or of the entry's field that cannot hold a value."), text("constraint", "The name of the violated constraint."),
 			text("request", "The id under which the server's log has the cause."))
 	}
 	d.refusals[id] = d.define(name, s)

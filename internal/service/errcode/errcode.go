@@ -1,8 +1,9 @@
 // Package errcode classifies the error of a unit's function for its way to a caller in another process. It is pure.
 //
 // Such an error travels as a code and a message. The code is that of an application's refusal, or one of this package.
-// Only two things are read from a message, because a code has no room for them: which constraint was violated, and the
-// errors of the grid that an application's refusal wraps. Releases up to 0.7.0 send no codes, and read everything there. So a
+// Only three things are read from a message, because a code has no room for them: which constraint was violated, which field
+// a value does not fit, and the errors of the grid that an application's refusal wraps.
+// Releases up to 0.7.0 send no codes, and read everything there. So a
 // sender passes each message through [Escape], after which no text that it quotes can be taken for an error of the grid.
 package errcode
 

@@ -3,6 +3,7 @@ package errcode
 import (
 	"errors"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -31,6 +32,27 @@ func ReadViolation(message string) error {
 		return nil
 	}
 	return err
+}
+
+// quoted matches a string in Go's syntax.
+const quoted = `"(?:[^"\\]|\\.)*"`
+
+// unfitField matches the beginning of an error about the value of a field, after its mark. That of a change has
+// the name of its mutation, such as set, before the field. It is anchored, since keys and values follow.
+var unfitField = regexp.MustCompile(`^[a-z -]+: (?:space ` + quoted + `: )?(?:entry (?:` + quoted + `|\(hidden\)): )?` +
+	`(?:(?:(?:key )?field|add|append|default|highest|insert|lowest|push|remove|set|unset) (` + quoted + `): |(?:the key )?field ([^":]+?)(?::| (?:is|has|holds|cannot|does|must|would) ))`)
+
+// ReadField returns the field that the first error of the grid in a message is about, or "".
+func ReadField(message string) string {
+	_, text, _ := strings.Cut(message, mark)
+	found := unfitField.FindStringSubmatch(text)
+	if found == nil {
+		return ""
+	}
+	if name, err := strconv.Unquote(found[1]); err == nil {
+		return name
+	}
+	return found[2]
 }
 
 func violationIn(err error) *space.ConstraintError {

@@ -158,7 +158,10 @@ func problemOfOutcome(err error, e effect) *problem {
 		}
 	}
 	if errcode.IsUnfit(err) {
-		return &problem{status: http.StatusUnprocessableEntity, Refusal: "invalid-value", Text: "a value is malformed, too large or too precise", Effect: e, cause: err}
+		return &problem{
+			status: http.StatusUnprocessableEntity, Refusal: "invalid-value", Text: "a value is malformed, too large or too precise",
+			Effect: e, Field: errcode.ReadField(err.Error()), cause: err,
+		}
 	}
 	return nil
 }
