@@ -70,6 +70,8 @@ type txVerdict struct {
 	cause      *space.Definition
 	constraint string
 	token      []byte
+	// cascades says that a delete waits, so the database may delete or change other rows with it.
+	cascades bool
 	// approval is nil until the database has accepted the writes.
 	approval *judge.Approval
 }
@@ -129,6 +131,9 @@ func (tx *Tx) verdictNeeded() (v *txVerdict, _ error) {
 		case v.reader.Number != x.def.Source.Number:
 			return nil, cannotWait(fmt.Sprintf("writes tables of the readers %s and %s", v.reader.Reader, x.def.Source.Reader),
 				"give the tables to one reader, or split the transaction")
+		}
+		if waits && w.After == nil {
+			v.cascades = true
 		}
 	}
 	return v, nil
@@ -257,5 +262,25 @@ func (s *gridSource) endVerdict(err error) error {
 	case errors.Is(err, ErrIndeterminate):
 		outcome = judge.Unknown
 	}
-	return cmp.Or(err, v.approval.End(s.tx.ctx, outcome))
+	if err = cmp.Or(err, v.approval.End(s.tx.ctx, outcome)); err == nil && v.cascades {
+		s.awaitCascades()
+	}
+	return err
+}
+
+// cascadePatience limits how long the answer to a delete waits for the entries to follow the database's cascades.
+const cascadePatience = 2 * time.Second
+
+// awaitCascades gives the caller read-your-writes for the cascades that only the database carries out. Otherwise its next
+// insert could be refused for an entry whose row is gone. The transaction has committed, so a failure here is not its own.
+func (s *gridSource) awaitCascades() {
+	patience := cascadePatience
+	if deadline, ok := s.tx.ctx.Deadline(); ok {
+		patience = min(patience, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience) // without the user, who needs no right to the reader
+	defer cancel()
+	if reader := s.tx.verdict.reader.Reader; s.g.FlushSink(ctx, reader) == nil {
+		_ = s.g.WaitReader(ctx, reader)
+	}
 }
