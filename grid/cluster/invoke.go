@@ -81,8 +81,12 @@ func (x *leaderCall) collectFacts() {
 // invoke takes one route after another until the call has an outcome.
 func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 	h, n := x.h, x.h.n
-	passed := func() {} // ends the count of a call that was passed on, also if it has come back
-	defer func() { passed() }()
+	var passed func() // ends the count of a call that was passed on, also if it has come back
+	defer func() {
+		if passed != nil {
+			passed()
+		}
+	}()
 	for {
 		route, left := callroute.Choose(&x.facts), rpc.ErrLeaderOnly
 		switch route {

@@ -112,7 +112,7 @@ var (
 // callsFunctionOf reports whether some SQL calls the function that a line of an error's context is about.
 func callsFunctionOf(sql, line string) bool {
 	function := contextPattern.FindStringSubmatch(line)
-	return function != nil && slices.ContainsFunc(callPattern.FindAllStringSubmatch(sql, -1), func(call []string) bool { return call[1] == function[1] })
+	return len(function) > 1 && slices.ContainsFunc(callPattern.FindAllStringSubmatch(sql, -1), func(call []string) bool { return call[1] == function[1] })
 }
 
 // columnRefusing casts each value of the steps to the type of its column, and returns the column at which that repeats an

@@ -11,9 +11,9 @@ FROM family JOIN pg_rewrite ON ev_class = root AND member = root WHERE ev_enable
 UNION SELECT polname::text, 'policy', concat_ws(' ', pg_get_expr(polqual, root), pg_get_expr(polwithcheck, root)), false,
 	polcmd IN ('*', 'a'), polcmd IN ('*', 'w'), polcmd IN ('*', 'd')
 FROM family JOIN pg_policy ON polrelid = root AND member = root WHERE row_security_active(root)
-UNION SELECT conname::text, 'expression', pg_get_expr(conbin, member), false, true, true, false
+UNION SELECT conname::text, 'expression', pg_get_expr(conbin, member), false, true AS inserts, true AS updates, false
 FROM family JOIN pg_constraint ON conrelid = member AND contype = 'c'
-UNION SELECT relname::text, 'expression', concat_ws(' ', pg_get_expr(indexprs, root), pg_get_expr(indpred, root)), false, true, true, false
+UNION SELECT relname::text, 'expression', concat_ws(' ', pg_get_expr(indexprs, root), pg_get_expr(indpred, root)), false, true AS inserts, true AS updates, false
 FROM family JOIN pg_index ON indrelid = root AND member = root JOIN pg_class c ON c.oid = indexrelid WHERE indexprs IS NOT NULL OR indpred IS NOT NULL
 UNION SELECT attname::text, 'expression', pg_get_expr(adbin, root), false, true, attgenerated <> '', false
 FROM family JOIN pg_attrdef ON adrelid = root AND member = root JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum)

@@ -300,7 +300,7 @@ func checkTimestamp(t *columnType, v []byte) error {
 	if err == nil && strings.TrimPrefix(string(text), "-") == "infinity" {
 		return nil
 	}
-	if printed := printedTimePattern.FindSubmatch(text); printed != nil && (len(printed[3]) > 0) == (t.name == "timestamptz") {
+	if printed := printedTimePattern.FindSubmatch(text); len(printed) > 4 && (len(printed[3]) > 0) == (t.name == "timestamptz") {
 		return checkPrintedDay(printed[1], printed[2], printed[4])
 	}
 	at, ok := sqltype.ParseZonedTime(text)

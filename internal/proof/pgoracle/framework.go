@@ -142,7 +142,7 @@ func (f *Framework) drawReference(column string, parent *FrameworkTable) trait {
 
 func (f *Framework) addTable(t *FrameworkTable, key, partitions string, traits []trait) {
 	definitions := []string{key}
-	var create, real, judge string
+	var create, constraints, judge string
 	for _, x := range traits {
 		for _, c := range x.columns {
 			definitions = append(definitions, c.name+" "+c.definition)
@@ -154,13 +154,13 @@ func (f *Framework) addTable(t *FrameworkTable, key, partitions string, traits [
 			x.judge = x.real
 		}
 		if x.real != "" {
-			real, judge = real+x.real+";\n", judge+x.judge+";\n"
+			constraints, judge = constraints+x.real+";\n", judge+x.judge+";\n"
 		}
 		t.columns, t.exclusive = append(t.columns, x.columns...), t.exclusive || x.exclusive
 	}
 
 	create += "CREATE TABLE $T (" + strings.Join(definitions, ", ") + ")" + partitions + ";\n"
-	f.Real += strings.ReplaceAll(create+real, "$T", t.Name)
+	f.Real += strings.ReplaceAll(create+constraints, "$T", t.Name)
 	f.Judge += strings.ReplaceAll(create+judge, "$T", t.Name)
 	f.Tables = append(f.Tables, t)
 }
