@@ -70,11 +70,6 @@ const (
 	Deletes
 )
 
-// Constrain is ConstrainAt for the newest level.
-func Constrain(spaces []space.Definition, tables []TableConstraints) ([]space.Definition, [][]Constraint) {
-	return ConstrainAt(space.NewestLevel, spaces, tables)
-}
-
 // ConstrainAt returns the definitions of a reader's spaces with the constraints of their tables, and the lists in which those are
 // Unchecked that a space cannot take at a level. Unique constraints get room first, then foreign keys, then checks. It is pure.
 //
