@@ -27,7 +27,7 @@ func (tx *Tx) CheckConstraints() error {
 		return err
 	}
 	for _, x := range tx.order {
-		if x.def != nil && x.def.Shape == space.ShapeFields && (x.written || x.acks()) {
+		if x.def != nil && (x.def.Shape == space.ShapeFields || x.table) && (x.written || x.acks()) {
 			x.checked, x.mark = x.left(), private.Space.WriteMark(x.def)
 		}
 	}

@@ -56,7 +56,7 @@ func TestInsertsWaitUnderADefaultLease(t *testing.T) {
 	o.must(err)
 	o.eventually("the end of the lease", func() bool { return o.absent("l") })
 	_, err = rows.Insert(o.bounded(), &row{"l", 2})
-	o.wantError(err, grid.ErrDuplicate, "t_pkey")
+	o.wantError(err, grid.ErrDuplicate, "primary key")
 	o.flush()
 	if reasons := o.dropLetters(); reasons != "" {
 		t.Errorf("there are dead letters: %s", reasons)
