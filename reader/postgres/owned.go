@@ -77,6 +77,9 @@ func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedT
 	if err != nil {
 		return nil, err
 	}
+	// The columns of a wide table have few distinct defaults, and each costs a query.
+	type typedDefault struct{ typ, expression string }
+	evaluated := map[typedDefault][]byte{}
 	for i := range t.codec.Table.Columns {
 		c := &t.codec.Table.Columns[i]
 		x := source.OwnedColumn{
@@ -84,9 +87,13 @@ func (db *database) describeOwned(ctx context.Context, t *table) (*source.OwnedT
 			Version: found[c.Name].Version, Labels: found[c.Name].Labels,
 		}
 		if x.Mapped && !slices.Contains(t.keyColumns(), c.Name) {
-			if x.Default, err = db.constantDefault(ctx, t, c, found[c.Name].Constant); err != nil {
-				return nil, err
+			d := typedDefault{c.Type.Name, found[c.Name].Constant}
+			if _, known := evaluated[d]; !known {
+				if evaluated[d], err = db.constantDefault(ctx, t, c, d.expression); err != nil {
+					return nil, err
+				}
 			}
+			x.Default = evaluated[d]
 			x.Drawn, x.Generated, x.Triggered = c.Default && x.Default == nil, c.Generated, slices.Contains(triggered, c.Name)
 		}
 		owned.Columns = append(owned.Columns, x)
