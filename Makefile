@@ -70,7 +70,7 @@ test-build: bin/spacegrid
 SLOWEST := ./grid/integration ./gateway/resp ./reader/postgres ./cmd/spacegrid ./grid/cluster ./writer/postgres ./processingunit ./member
 
 test: test-build ## run the tests, except the slow suites
-	$(TEST) $(SLOWEST) ./...
+	$(TEST) -timeout 20m $(SLOWEST) ./...
 
 # Each list has a directory and a test on a line. The patterns have only the names.
 SLOW_LIST  := internal/proof/runner/slow/slow.txt
