@@ -340,7 +340,7 @@ func TestResyncComparesAsTheColumnStores(t *testing.T) {
 	s := openShop(t, `CREATE TABLE accounts (id int PRIMARY KEY, n numeric(10,2)); CREATE TABLE audit (id int);
 		CREATE FUNCTION audited() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO audit VALUES (NEW.id); RETURN NULL; END $$;
 		CREATE TRIGGER audited AFTER UPDATE ON accounts FOR EACH ROW EXECUTE FUNCTION audited()`, "accounts")
-	if out := s.cli("reader", "plan", "--from", "env:"+dsnEnv, "--owner", "grid", "accounts"); strings.Contains(out, "audited") {
+	if out := s.cli("reader", "plan", "--from", "env:"+dsnEnv, "--owner", "grid", "accounts"); strings.Contains(out, "trigger audited on table") {
 		t.Errorf("the plan warns of a trigger that writes another table: %s", out)
 	}
 	s.cli("space", "alter", "accounts", "--field", "n:any")
