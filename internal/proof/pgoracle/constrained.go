@@ -44,7 +44,7 @@ var (
 		"day >= '2000-01-01'", "at > '2025-01-01 01:00+01'", "open IS NOT FALSE", "open <> (n > 1)", "n <> id", "d <= n", "u = u", "n > 1 OR n <= 1",
 	}
 	computingConditions = []string{"n + n >= 0", "n * 2 <= u + 1", "u - d > 0 AND n IS NOT NULL"}
-	uncheckedConditions = []string{"state > 'new'", "lower(v) = v", "v ~ '^a'", "n % 2 = 0", "price * 2 < 10"}
+	uncheckedConditions = []string{"initcap(v) = v", "upper(v) = v", "ascii(v) > 0", "sign(n) = 1", "sqrt(price) < 10"}
 )
 
 // Rule is a drawn constraint.
