@@ -134,7 +134,8 @@ func (x *acrossCall) run(s *gridSource) error {
 	defer x.countRoute(tx)
 	var err error
 	x.record.Response, err = x.handler.executeTraced(s, x.trace, x.abandon)
-	if x.waits = tx.verdict != nil; err == nil && tx.broken == nil && tx.conflict == nil {
+	x.waits = tx.verdict != nil
+	if err == nil && tx.broken == nil && tx.conflict == nil {
 		err = s.awaitVerdict() // here, so that a refusal is recorded
 	}
 	switch {

@@ -19,7 +19,7 @@ const (
 	maxReplyBytes = 4 << 20
 	// MaxSearches bounds the operations of one command that search by template and
 	// predicate, all of them inside Apply: each passes what those before it have
-	// taken. Who wants many entries asks one search for them. From level 25 on, the checks
+	// taken. To get many entries, give one search a limit. From level 25 on, the checks
 	// of a transaction's searches do not count: deleting a parent has one for each foreign key.
 	MaxSearches = 256
 	// maxTouched bounds the entries that the searches of one command take, claim,

@@ -36,7 +36,8 @@ func Ask(ctx context.Context, r *router.Router, q *Request) (*Approval, *source.
 	approval := &Approval{router: r, reader: q.Reader}
 	a, err := router.Ask(ctx, r, hostGroup, rpc.Linearizable, func(ctx context.Context, host rpc.Service) (a answer, err error) {
 		b, err := host.Operate(ctx, request)
-		if approval.host = host; err == nil {
+		approval.host = host
+		if err == nil {
 			err = rpc.Damaged(json.Unmarshal(b, &a))
 		}
 		return a, err

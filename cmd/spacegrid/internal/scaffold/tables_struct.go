@@ -87,7 +87,8 @@ func (t *table) addFields() {
 		f := &field{Name: taken.unique(goName(name)), column: &t.Columns[i], detail: &t.Details[i], key: slices.Contains(t.Key, name)}
 		f.setRole(name == drawn)
 		f.setType()
-		if t.Fields = append(t.Fields, f); f.key && f.detail.Computed && name != drawn {
+		t.Fields = append(t.Fields, f)
+		if f.key && f.detail.Computed && name != drawn {
 			t.Notes = append(t.Notes, fmt.Sprintf("The grid does not draw the default of the key column %s, so give it a value.", name))
 		}
 	}
