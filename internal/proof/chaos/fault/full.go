@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/spacegrid/spacegrid/internal/proof/chaos/lab"
 )
@@ -33,14 +34,15 @@ func (f full) Strike(ctx context.Context, l *lab.Lab, r *rand.Rand) (Injury, err
 		m := members[0]
 		path := filepath.Join(m.Disk(), "filler")
 		j.start(m)
-		j.later(func(context.Context) error {
-			if err := os.RemoveAll(path); err != nil {
+		j.later(func(ctx context.Context) error {
+			if err := errors.Join(os.RemoveAll(path), tryWrite(m.Disk())); err != nil {
 				return err
 			}
+			err := awaitEndOrAnswer(ctx, m)
 			if !m.Running() {
 				j.addf("it had ended: %s", lastLine(m.Process().Tail()))
 			}
-			return tryWrite(m.Disk())
+			return err
 		})
 		n, err := fill(path)
 		if err != nil {
@@ -51,6 +53,24 @@ func (f full) Strike(ctx context.Context, l *lab.Lab, r *rand.Rand) (Injury, err
 			return unverified(f.Name(), "a write to the disk of %s: %w", m.Name(), err)
 		}
 		return nil
+	})
+}
+
+// lateEndTime is how long a member may take to learn of a write that failed while its disk was still full.
+const lateEndTime = time.Second
+
+// awaitEndOrAnswer waits until a member whose disk has space again has ended, or is known to go on. A process that is
+// about to exit still counts as running, so nobody would start it again.
+func awaitEndOrAnswer(ctx context.Context, m *lab.Member) error {
+	freed := time.Now()
+	return lab.Poll(ctx, takeTime, "see whether "+m.Name()+" goes on", func(ctx context.Context) error {
+		if !m.Running() {
+			return nil
+		}
+		if time.Since(freed) < lateEndTime {
+			return errors.New("it may be about to end")
+		}
+		return m.Ask(ctx, "status", new(lab.Status))
 	})
 }
 
