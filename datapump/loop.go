@@ -102,7 +102,7 @@ func sooner(a, b time.Duration) time.Duration {
 // would come to have a batch of its own. If there is none it returns when the first one
 // will be.
 func (p *Pump) ripeLocked(now time.Time) (feeds []*feed, wait time.Duration) {
-	linger := p.cfg.Linger
+	linger := p.linger()
 	most := time.Duration(0)
 	for _, f := range p.mu.ready {
 		most = max(most, f.gathered(now, linger))

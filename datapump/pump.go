@@ -268,8 +268,14 @@ func (p *Pump) Notify(id space.PartitionID) {
 	}
 }
 
-// linger returns Config.Linger, or 0 if the sink is to get its changes at once.
+// lingerer is a sink that adapts the linger to its load, as a member's own store does.
+type lingerer interface{ CurrentLinger() time.Duration }
+
+// linger returns how long changes may gather, or 0 if the sink is to get them at once.
 func (p *Pump) linger() time.Duration {
+	if sink, ok := p.cfg.Sink.(lingerer); ok {
+		return sink.CurrentLinger()
+	}
 	if o := p.cfg.Ordering; o != nil && o.Prompt != nil && o.Prompt() {
 		return 0
 	}

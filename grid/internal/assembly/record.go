@@ -88,7 +88,7 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 	}
 	r.writer = writer.New(s, cfg.Logger)
 	r.pump, err = datapump.Open(datapump.Config{
-		Name: StoreSinkName, Sink: r.writer, Logger: cfg.Logger,
+		Name: StoreSinkName, Sink: &lingeringWriter{Writer: r.writer, room: storeBatch(&cfg), durable: r.logsOnDisk}, Logger: cfg.Logger,
 		// The member's partitions are the truth: a store that holds another
 		// history belongs to a replica that was replaced or started cold.
 		Takeover: true, Linger: writer.Linger, BatchChanges: storeBatch(&cfg), BatchBytes: storeBatchBytes, Alarms: alarms,
@@ -98,6 +98,16 @@ func openRecord(cfg store.Config, acceptLoss bool, alarms datapump.AlarmLimits) 
 		return nil, errors.Join(err, s.Close())
 	}
 	return r, nil
+}
+
+// logsOnDisk reports whether the grid is known to sync its raft logs before it acknowledges.
+func (r *record) logsOnDisk(ctx context.Context) bool {
+	node := r.node.Load()
+	if node == nil {
+		return false
+	}
+	s, err := node.State(ctx)
+	return err == nil && len(s.Groups) > 0 && s.Groups[0].Durability == cluster.Disk
 }
 
 // checkFolder refuses a store that no member may open before anything in its folder is
