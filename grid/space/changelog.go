@@ -293,6 +293,44 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 	return dst, nil
 }
 
+// readSpace is Read for the changes of one space up to a Seq, and decodes no others. It also returns the last Seq that it has
+// passed, which is never between two of the space's changes in a command.
+func (l *Changelog) readSpace(dst []Change, id ID, after, through Seq, maxBytes int) ([]Change, Seq, error) {
+	last := Seq(l.last.Load())
+	chunks := *l.chunks.Load()
+	switch through = min(through, last); {
+	case after > last:
+		return dst, after, ErrAhead
+	case after >= through:
+		return dst, after, nil
+	case len(chunks) == 0 || chunks[0].first > after+1:
+		return dst, after, ErrTrimmed
+	}
+
+	at := sort.Search(len(chunks), func(i int) bool { return chunks[i].first > after+1 }) - 1
+	for seq, size := after+1, 0; seq <= through; at++ {
+		frames, err := chunks[at].seek(seq)
+		if err != nil {
+			return dst, seq - 1, err
+		}
+		for ; seq <= through && (at+1 == len(chunks) || seq < chunks[at+1].first); seq++ {
+			if frames.skipUnless(id) {
+				continue
+			}
+			dst = append(dst, Change{})
+			c := &dst[len(dst)-1]
+			n, ok := frames.next(c)
+			if !ok || c.Seq != seq {
+				panic("space: changelog holds a damaged change")
+			}
+			if size += n; size >= maxBytes {
+				through = min(through, seq+Seq(c.More))
+			}
+		}
+	}
+	return dst, through, nil
+}
+
 // any reports whether fn holds for a change of a space after the given one, published or not. It decodes no change of
 // another space. Only the writer may call it, and fn must not keep the change.
 func (l *Changelog) any(after Seq, id ID, fn func(*Change) bool) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -91,5 +92,40 @@ func TestChangesOfOneEntryShareTheirValues(t *testing.T) {
 			}
 			read, after = read+len(appended[after])+frameHeader, after+1
 		}
+	}
+}
+
+// A reader of one space gets that space's changes and no others, and is never left between two of them in a command.
+func TestAReaderOfOneSpaceGetsItsChanges(t *testing.T) {
+	draw := rand.New(rand.NewPCG(7, 8))
+	l, want := newChangelog(0), []Seq(nil)
+	for range 2000 {
+		for more := draw.IntN(5); more >= 0; more-- {
+			c := Change{Seq: l.next, Op: Written, Space: ID(1 + draw.IntN(3)), Key: []byte("k"), Value: make([]byte, draw.IntN(300)), More: more}
+			if l.append(&c); c.Space == 2 {
+				want = append(want, c.Seq)
+			}
+		}
+	}
+	l.publish()
+
+	var got []Seq
+	for after := Seq(0); after < l.Last(); {
+		changes, passed, err := l.readSpace(nil, 2, after, l.Last(), 1+draw.IntN(20_000))
+		if err != nil || passed <= after {
+			t.Fatalf("after %d: passed %d, %v", after, passed, err)
+		}
+		for _, c := range changes {
+			if got = append(got, c.Seq); c.Seq+Seq(c.More) > passed {
+				t.Fatalf("stopped at %d, in the command of change %d", passed, c.Seq)
+			}
+		}
+		after = passed
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %d changes, want %d", len(got), len(want))
+	}
+	if changes, passed, err := l.readSpace(nil, 2, 0, want[0], 1<<20); len(changes) != 1 || passed != want[0] || err != nil {
+		t.Errorf("up to the first change: %d changes, passed %d, %v", len(changes), passed, err)
 	}
 }

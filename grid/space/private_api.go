@@ -184,6 +184,12 @@ func (privateAPI) UseScratch(p *Participant, s *Scratch)           { p.scratch =
 func (privateAPI) SharedResponse(call *Command, respond *Op) Op    { return sharedResponse(call, respond) }
 func (privateAPI) CountMutations(fields []byte, ms []Mutation) int { return countMutations(fields, ms) }
 
+// Changelogs.
+
+func (privateAPI) ReadSpace(l *Changelog, dst []Change, id ID, after, through Seq, maxBytes int) ([]Change, Seq, error) {
+	return l.readSpace(dst, id, after, through, maxBytes)
+}
+
 // Searches of a whole group.
 
 func (privateAPI) FormGroup(partitions []*Partition, edits locker) { formGroup(partitions, edits) }

@@ -251,7 +251,7 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 			}
 			continue
 		}
-		s.buf, err = p.ReadLogged(s.buf[:0], pl.at.Seq, followBytes)
+		read, through, err := s.read(p, pl.at.Seq)
 		switch {
 		case errors.Is(err, space.ErrTrimmed):
 			if err := s.reset(pl, "trimmed"); err != nil {
@@ -262,11 +262,10 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 			return true, nil
 		case err != nil:
 			return false, err
-		case len(s.buf) == 0:
+		case through == pl.at.Seq:
 			return false, s.reportMissedDrop(pl, p)
 		}
-		read := p.EpochInfo().SameZero(s.buf) // an item has one time of day
-		pl.at.Seq = read[len(read)-1].Seq
+		pl.at.Seq = through
 		wanted, concerned := s.pick(pl, read)
 		clear(s.buf)
 		if concerned {
@@ -275,6 +274,20 @@ func (s *followStream) advance(ctx context.Context, pl *followCursor) (ahead boo
 			}
 		}
 	}
+}
+
+// read returns the next changes that may concern the subscriber, in s.buf, and the position after them. They share a zero
+// point, because an item has one time of day.
+func (s *followStream) read(p *group.Hosted, after space.Seq) (changes []space.Change, through space.Seq, err error) {
+	if s.space != 0 && s.view == nil {
+		s.buf, through, err = p.ReadLoggedOf(s.buf[:0], s.space, after, followBytes)
+		return s.buf, through, err
+	}
+	if s.buf, err = p.ReadLogged(s.buf[:0], after, followBytes); err != nil || len(s.buf) == 0 {
+		return nil, after, err
+	}
+	changes = p.EpochInfo().SameZero(s.buf)
+	return changes, changes[len(changes)-1].Seq, nil
 }
 
 // pick returns the changes that the subscriber asked for, and whether it must be told of them now.

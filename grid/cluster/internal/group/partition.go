@@ -2,6 +2,7 @@ package group
 
 import (
 	"maps"
+	"math"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -142,10 +143,16 @@ func (f *EpochInfo) ZeroAt(seq space.Seq) int64 {
 
 // SameZero returns the leading changes that share a zero point. changes must not be empty.
 func (f *EpochInfo) SameZero(changes []space.Change) []space.Change {
+	first := changes[0].Seq
+	return changes[:min(space.Seq(len(changes)), f.sameZeroThrough(first)-first+1)]
+}
+
+// sameZeroThrough returns the last change that shares the zero point of one.
+func (f *EpochInfo) sameZeroThrough(seq space.Seq) space.Seq {
 	for _, z := range f.past {
-		if first := changes[0].Seq; first <= z.through {
-			return changes[:min(space.Seq(len(changes)), z.through-first+1)]
+		if seq <= z.through {
+			return z.through
 		}
 	}
-	return changes
+	return math.MaxInt64
 }

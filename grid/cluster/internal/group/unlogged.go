@@ -6,6 +6,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // On a single member with a data directory, the partitions may be ahead of their log: see cluster.Direct. A
@@ -54,6 +55,13 @@ func (c *Hosted) ReadLogged(dst []space.Change, after space.Seq, maxBytes int) (
 		dst = dst[:n]
 	}
 	return dst, err
+}
+
+// ReadLoggedOf is ReadLogged for one space, and for changes that share a zero point. It also returns the last Seq that it
+// has passed.
+func (c *Hosted) ReadLoggedOf(dst []space.Change, id space.ID, after space.Seq, maxBytes int) ([]space.Change, space.Seq, error) {
+	through := c.LastLogged()
+	return private.Space.ReadSpace(c.Changelog(), dst, id, after, min(through, c.EpochInfo().sameZeroThrough(after+1)), maxBytes)
 }
 
 // Logged waits until everything that has been readable so far is in the log.
