@@ -46,12 +46,13 @@ func (p *Pump) updateTallies() {
 	p.mu.Lock()
 	feeds := slices.Collect(maps.Values(p.mu.feeds))
 	p.mu.Unlock()
+	var buf []space.Change
 	for _, f := range feeds {
 		p.mu.Lock()
 		t, watermark := f.tally, f.watermark
 		p.mu.Unlock()
 		t.forget(watermark)
-		t.examine(f.src, p.cfg.Owns, tallyBytes/len(feeds), p.cfg.Now())
+		buf = t.examine(buf, f.src, p.cfg.Owns, tallyBytes/len(feeds), p.cfg.Now())
 		p.mu.Lock()
 		f.tally = t
 		p.mu.Unlock()
@@ -67,11 +68,11 @@ func (t *tally) forget(watermark space.Seq) {
 	t.runs = slices.DeleteFunc(slices.Clone(t.runs), func(r tallyRun) bool { return r.last <= watermark })
 }
 
-// examine counts the own changes among those that are new, up to about a number of bytes.
-func (t *tally) examine(src Source, owns func(*space.Change) bool, budget int, now time.Time) {
+// examine counts the own changes among those that are new, up to about a number of bytes. It decodes them into
+// changes, which it returns for reuse.
+func (t *tally) examine(changes []space.Change, src Source, owns func(*space.Change) bool, budget int, now time.Time) []space.Change {
 	d := src.Describe()
 	t.through = max(t.through, d.Last-space.Seq(min(d.Kept, uint64(d.Last))))
-	var changes []space.Change
 	for ; t.through < d.Last && budget > 0; budget -= tallyStepBytes {
 		var err error
 		if changes, err = src.Read(changes[:0], t.through, tallyStepBytes); err != nil || len(changes) == 0 {
@@ -82,6 +83,7 @@ func (t *tally) examine(src Source, owns func(*space.Change) bool, budget int, n
 	if t.left = uint64(d.Last - min(t.through, d.Last)); t.left == 0 {
 		t.complete = now
 	}
+	return changes
 }
 
 func (t *tally) add(changes []space.Change, owns func(*space.Change) bool) {

@@ -35,7 +35,12 @@ type Sink struct {
 
 // Takes reports whether the sink gets a space of that name.
 func (s *Sink) Takes(name string) bool {
-	return s.Spaces == "" || slices.Contains(strings.Split(s.Spaces, ","), name)
+	for taken := range strings.SplitSeq(s.Spaces, ",") {
+		if taken == name {
+			return true
+		}
+	}
+	return s.Spaces == ""
 }
 
 // AddSink defines a sink. An equal one of that name is answered as if it had just

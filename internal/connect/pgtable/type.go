@@ -234,11 +234,16 @@ func appendValidText(dst, text []byte) ([]byte, error) {
 }
 
 func stringOrBytes(value []byte) ([]byte, bool) {
-	raw, _, err := msgp.ReadString(value)
-	if err != nil {
-		raw, _, err = msgp.ReadBytes(value)
+	switch msgp.KindOf(value) { // a failed read would format an error
+	case msgp.String:
+		raw, _, err := msgp.ReadString(value)
+		return raw, err == nil
+	case msgp.Bytes:
+		raw, _, err := msgp.ReadBytes(value)
+		return raw, err == nil
+	default:
+		return nil, false
 	}
-	return raw, err == nil
 }
 
 func appendBoolText(dst, value []byte) ([]byte, error) {

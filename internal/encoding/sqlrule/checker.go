@@ -93,6 +93,9 @@ func (c *Checker) Violation(key, before, fields []byte) *Violation {
 }
 
 func (x *expressionRule) problem(fields []byte) string {
+	if size, ok := textEntryBytes(x.root, row{x.Fields, fields}); ok && size <= MaxIndexBytes {
+		return ""
+	}
 	result, err := x.root.eval(&row{x.Fields, fields})
 	size, _ := result.(int64)
 	switch {

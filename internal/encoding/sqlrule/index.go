@@ -43,6 +43,29 @@ func entryBytes(args []any) (any, error) {
 	return EntryBytes + size, nil
 }
 
+// textEntryBytes is entryBytes for the usual index, whose values of unknown size are columns of text. Every replica checks
+// every write, and this allocates nothing. ok is false for any other expression, and for values that are not strings.
+func textEntryBytes(n *node, r row) (size int64, ok bool) {
+	if n.name != "entry" {
+		return 0, false
+	}
+	if size, ok = n.args[0].constant.(int64); !ok {
+		return 0, false
+	}
+	for _, arg := range n.args[1:] {
+		if arg.name != "text" || arg.args[0].field == 0 {
+			return 0, false
+		}
+		v, _ := msgp.Field(r.fields, r.names[arg.args[0].field-1])
+		text, isText := stringOrBytes(v)
+		if !isText || msgp.KindOf(v) != msgp.String {
+			return 0, false
+		}
+		size += int64(TextBytes + len(text))
+	}
+	return EntryBytes + size, true
+}
+
 // containerBytes is for an array or a document.
 func containerBytes(v []byte) (size int) {
 	growth := 1

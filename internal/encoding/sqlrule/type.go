@@ -91,11 +91,16 @@ func (t *columnType) check(v []byte) error {
 }
 
 func stringOrBytes(v []byte) ([]byte, bool) {
-	raw, _, err := msgp.ReadString(v)
-	if err != nil {
-		raw, _, err = msgp.ReadBytes(v)
+	switch msgp.KindOf(v) { // a failed read would format an error
+	case msgp.String:
+		raw, _, err := msgp.ReadString(v)
+		return raw, err == nil
+	case msgp.Bytes:
+		raw, _, err := msgp.ReadBytes(v)
+		return raw, err == nil
+	default:
+		return nil, false
 	}
-	return raw, err == nil
 }
 
 func checkBool(_ *columnType, v []byte) error {

@@ -95,6 +95,9 @@ func (b *offerBuilder) add(changes []space.Change) error {
 	default:
 		return nil
 	}
+	if len(b.offer.Changes) == cap(b.offer.Changes) { // changes are large, so growing by doubling would copy much
+		b.offer.Changes = slices.Grow(b.offer.Changes, len(changes))
+	}
 	b.offer.Changes, b.size = append(b.offer.Changes, c), b.size+sizeOf(&c)
 	return err
 }
