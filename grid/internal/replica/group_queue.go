@@ -37,6 +37,7 @@ type queuedCommand struct {
 	done    func(reply []byte, err error)
 	caller  Caller // nil if the command must not be dropped
 	since   time.Time
+	further int  // the state machine's commands that it has beyond one, if it is a batch
 	dropped bool // set by take
 }
 
@@ -47,12 +48,13 @@ type proposalQueue struct {
 
 	mu struct {
 		sync.Mutex
-		items  []queuedCommand // items before head have been taken
-		head   int
-		bytes  int
-		wanted int // the length at which put ends gather
-		nudged bool
-		closed bool
+		items   []queuedCommand // items before head have been taken
+		head    int
+		bytes   int
+		further int // of all items
+		wanted  int // the length at which put ends gather
+		nudged  bool
+		closed  bool
 	}
 }
 
@@ -65,12 +67,13 @@ func (q *proposalQueue) put(w queuedCommand) error {
 	switch {
 	case q.mu.closed:
 		return ErrGroupClosed
-	case q.lenLocked() >= maxWaiting, q.lenLocked() > 0 && q.mu.bytes+len(w.command) > maxWaitingBytes:
+	case q.countLocked() >= maxWaiting, q.lenLocked() > 0 && q.mu.bytes+len(w.command) > maxWaitingBytes:
 		return ErrOverloaded
 	}
+	before := q.countLocked()
 	q.mu.items = append(q.mu.items, w)
-	q.mu.bytes += len(w.command)
-	if n := q.lenLocked(); n == 1 || n == q.mu.wanted {
+	q.mu.bytes, q.mu.further = q.mu.bytes+len(w.command), q.mu.further+w.further
+	if before == 0 || before < q.mu.wanted && q.countLocked() >= q.mu.wanted {
 		signal(q.wake)
 	}
 	return nil
@@ -111,9 +114,9 @@ func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queue
 			if size += entrySize(w.command); kept > 0 && size > bytes {
 				break
 			}
-			kept++
+			kept += 1 + w.further
 		}
-		q.mu.bytes -= len(w.command)
+		q.mu.bytes, q.mu.further = q.mu.bytes-len(w.command), q.mu.further-w.further
 	}
 	if n < len(items) && q.onBacklog != nil {
 		q.onBacklog(time.Since(items[n].since))
@@ -147,7 +150,7 @@ func (q *proposalQueue) lacks(n int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.wanted = n
-	return !q.mu.closed && !q.mu.nudged && q.lenLocked() < n
+	return !q.mu.closed && !q.mu.nudged && q.countLocked() < n
 }
 
 // idle reports whether the queue is open and has nothing for take.
@@ -171,19 +174,22 @@ func (q *proposalQueue) dropLocked(n int) {
 
 func (q *proposalQueue) lenLocked() int { return len(q.mu.items) - q.mu.head }
 
+// countLocked is lenLocked with a batch counting for each of its commands.
+func (q *proposalQueue) countLocked() int { return q.lenLocked() + q.mu.further }
+
 // remaining removes and returns the commands left in a closed queue.
 func (q *proposalQueue) remaining() []queuedCommand {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.mu.items[q.mu.head:]
-	q.mu.items, q.mu.head, q.mu.bytes = nil, 0, 0
+	q.mu.items, q.mu.head, q.mu.bytes, q.mu.further = nil, 0, 0, 0
 	return items
 }
 
 func (q *proposalQueue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.lenLocked()
+	return q.countLocked()
 }
 
 func (q *proposalQueue) close() {
@@ -212,6 +218,12 @@ func (g *Group) Submit(command []byte, done func(reply []byte, err error)) {
 // entry. done then gets ErrOverloaded, possibly before the outcomes of earlier commands.
 func (g *Group) SubmitFor(caller Caller, command []byte, done func(reply []byte, err error)) {
 	g.submit(queuedCommand{command: command, done: done, caller: caller})
+}
+
+// SubmitBatch is [Group.SubmitFor] for a command that the state machine applies as n commands. It counts as so many for
+// the limits of the queue and of an entry.
+func SubmitBatch(g *Group, caller Caller, command []byte, n int, done func(reply []byte, err error)) {
+	g.submit(queuedCommand{command: command, done: done, caller: caller, further: n - 1})
 }
 
 func (g *Group) submit(w queuedCommand) {
@@ -264,8 +276,9 @@ func (g *Group) propose() {
 		})
 		began := time.Now()
 		replies, err := g.proposeNext(&f, batch, &p)
-		backlog, took := g.queue.len(), time.Since(began)
+		done, backlog, took := len(batch), g.queue.len(), time.Since(began)
 		for i, w := range batch {
+			done += w.further
 			if err != nil {
 				w.done(nil, err)
 			} else {
@@ -273,7 +286,7 @@ func (g *Group) propose() {
 			}
 		}
 		clear(batch)
-		g.queue.gather(len(batch), backlog, took)
+		g.queue.gather(done, backlog, took)
 	}
 	for _, w := range g.queue.remaining() {
 		w.done(nil, ErrGroupClosed)

@@ -89,3 +89,18 @@ func TestALeaderGathersOnlyUnderLoad(t *testing.T) {
 		})
 	}
 }
+
+// The limits of the queue and of an entry count the commands within a batch.
+func TestABatchCountsForItsCommands(t *testing.T) {
+	const size = maxEntryCommands / 2
+	q := newProposalQueue()
+	for full := false; !full; {
+		full = q.put(queuedCommand{command: []byte("x"), further: size - 1}) != nil
+	}
+	if n := q.len(); n != maxWaiting {
+		t.Errorf("the queue is full at %d commands, want %d", n, maxWaiting)
+	}
+	if n := len(q.take(nil, maxEntryCommands, maxEntryBytes)); n != 2 || q.len() != maxWaiting-maxEntryCommands {
+		t.Errorf("an entry has %d batches, and %d commands are left", n, q.len())
+	}
+}

@@ -25,10 +25,13 @@ type FSM struct {
 	// Loading is set while the partitions of the latest snapshot are being read from the store.
 	Loading atomic.Bool
 
-	moves    fsmMoves
-	touched  []space.PartitionID
-	ahead    commandPrefetcher
-	onePhase onePhaseScratch
+	moves fsmMoves
+	// touched lists the partitions of the entry that is being applied, and touchedSet has the same ones.
+	touched    []space.PartitionID
+	touchedSet partitionSet
+	ahead      commandPrefetcher
+	onePhase   onePhaseScratch
+	batch      batchScratch
 	HaltState
 }
 
@@ -93,7 +96,7 @@ func AppendCommand(dst []byte, p space.PartitionID, stamp space.Time, command []
 // empty reply.
 func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 	replies := make([][]byte, len(commands))
-	h.touched = h.touched[:0]
+	h.touched, h.touchedSet = h.touched[:0], partitionSet{}
 	defer h.ahead.forget()
 	from, to := 0, 0 // the range of commands that has been prefetched
 	for i, b := range commands {
@@ -116,6 +119,8 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 				replies[i] = h.applyStep(b[len(b)-parser.Len():])
 			case severalPartitions:
 				replies[i] = h.applyOnePhase(&h.ahead.commands[i-from], b[len(b)-parser.Len():])
+			case batched:
+				replies[i] = h.applyBatch(b[len(b)-parser.Len():])
 			}
 			continue
 		}
@@ -153,7 +158,7 @@ func (h *FSM) noteApplied(p *Hosted) {
 	if f := p.EpochInfo(); p.Epoch() != f.Epoch || p.Zero() != f.Wall {
 		p.refreshEpochInfo()
 	}
-	if n := len(h.touched); n == 0 || h.touched[n-1] != id {
+	if h.touchedSet.add(id) {
 		h.touched = append(h.touched, id)
 	}
 }

@@ -34,49 +34,72 @@ func PartsOf(home space.PartitionID, c *space.Command) iter.Seq2[space.Partition
 // onePhaseScratch is the memory that the apply goroutine reuses for one-phase commits.
 type onePhaseScratch struct {
 	command      space.Command
+	clocks       []space.Time
 	participants []space.Participant
 	// parts serve the first participants of every commit, so they stay in the processor's cache.
 	parts [usualParts]space.Scratch
 }
 
-// parseOnePhase parses the header that appendStamped wrote behind severalPartitions. It appends a participant for each time.
-func parseOnePhase(parser *wire.Parser, to []space.Participant) (space.PartitionID, []space.Participant) {
+// parseOnePhase parses the header that appendStamped wrote behind severalPartitions. It appends the times to clocks.
+func parseOnePhase(parser *wire.Parser, clocks []space.Time) (space.PartitionID, []space.Time) {
 	home := space.PartitionID(parser.Uvarint())
 	for range min(parser.Uvarint(), control.MaxPartitions) {
-		to = append(to, space.Participant{Now: space.Time(parser.Varint())})
+		clocks = append(clocks, space.Time(parser.Varint()))
 	}
-	return home, to
+	return home, clocks
 }
 
-// applyOnePhase applies what appendStamped wrote behind severalPartitions. c is its command, unless that has no operations
-// because it is not decoded yet. The reply is empty if the home is not in the group.
+// applyOnePhase applies what appendStamped wrote behind severalPartitions. c is as for applyParts.
 func (h *FSM) applyOnePhase(c *space.Command, b []byte) []byte {
 	parser := wire.NewParser(b)
-	home, to := parseOnePhase(parser, h.onePhase.participants[:0])
+	home, clocks := parseOnePhase(parser, h.onePhase.clocks[:0])
+	h.onePhase.clocks = clocks
+	return h.applyParts(home, c, parser.Rest(), func(i int, _ space.PartitionID) (space.Time, bool) {
+		if i >= len(clocks) {
+			return 0, false
+		}
+		return clocks[i], true
+	})
+}
+
+// clockFunc returns the leader's time for the ith partition of a commit, and false if the log lacks it.
+type clockFunc func(i int, id space.PartitionID) (space.Time, bool)
+
+// applyParts applies a one-phase commit. c is the decoded command, unless it has no operations. The reply is empty if the
+// home is not in the group.
+func (h *FSM) applyParts(home space.PartitionID, c *space.Command, command []byte, clock clockFunc) []byte {
+	to := h.onePhase.participants[:0]
 	defer func() { // the operations would keep the log entry alive, and the participants a partition that has left
 		clear(h.onePhase.command.Ops)
 		h.onePhase.command.Ops = h.onePhase.command.Ops[:0]
 		clear(to)
 		h.onePhase.participants = to
 	}()
-	err := parser.Err()
+	var err error
 	if len(c.Ops) == 0 {
 		c = &h.onePhase.command
-		err = errors.Join(err, space.DecodeCommand(c, b[len(b)-parser.Len():]))
+		err = space.DecodeCommand(c, command)
 	}
-	if err != nil || len(c.Parts) == 0 || len(to) != 1+len(c.Parts) {
+
+	whole := err == nil && len(c.Parts) > 0
+	for i, id := 0, home; whole && i <= len(c.Parts); i++ {
+		if i > 0 {
+			id = c.Parts[i-1].Partition
+		}
+		to = append(to, space.Participant{})
+		if p := h.Partition(id); p != nil {
+			to[i].Partition = p.Partition
+		}
+		to[i].Now, whole = clock(i, id)
+	}
+	if !whole {
 		h.Halt(errors.Join(&control.CorruptError{What: "commit in several partitions"}, err))
 		return nil
 	}
-	if h.Partition(home) == nil {
+	if to[0].Partition == nil {
 		return nil
 	}
-	to[0].Partition = h.Partition(home).Partition
-	for i, part := range c.Parts {
-		if p := h.Partition(part.Partition); p != nil {
-			to[i+1].Partition = p.Partition
-		}
-	}
+
 	for i := range min(len(to), usualParts) {
 		private.Space.UseScratch(&to[i], &h.onePhase.parts[i])
 	}

@@ -30,7 +30,8 @@ type commandPrefetcher struct {
 	ops      []space.Op                   // backing array for the Ops of commands
 	scratch  space.Scratch
 
-	participants []space.Participant // scratch memory for the header of a one-phase commit
+	first  []byte       // the key that the previous command starts with, as all of a hot-key batch do
+	clocks []space.Time // scratch memory for the header of a one-phase commit
 }
 
 // scan prefetches for the first of the remaining commands of a log entry, and returns how many it
@@ -40,34 +41,51 @@ func (l *commandPrefetcher) scan(partitions *partitionTable, commands [][]byte) 
 	if len(commands) < PrefetchLeast {
 		return len(commands)
 	}
+	for ; n < len(commands) && l.hasRoom(n); n++ {
+		parser := wire.NewParser(commands[n])
+		home, _ := space.PartitionID(parser.Uvarint()), parser.Varint()
+		if home == severalPartitions {
+			home, l.clocks = parseOnePhase(parser, l.clocks[:0])
+		}
+		l.decode(n, partitions, home, parser.Rest())
+	}
+	l.Run()
+	return n
+}
+
+// scanItems is scan for the remaining items of a batch.
+func (l *commandPrefetcher) scanItems(partitions *partitionTable, items []batchItem) (n int) {
+	for l.forget(); n < len(items) && l.hasRoom(n); n++ {
+		l.decode(n, partitions, items[n].home, items[n].command)
+	}
+	l.Run()
+	return n
+}
+
+// hasRoom reports whether a scan of n commands can take another.
+func (l *commandPrefetcher) hasRoom(n int) bool {
+	return n < aheadCommands && len(l.ops) < PrefetchOps/2
+}
+
+// decode decodes the nth command of a scan, and adds its entries.
+func (l *commandPrefetcher) decode(n int, partitions *partitionTable, home space.PartitionID, command []byte) {
+	if l.looked = n + 1; partitions.get(home) == nil || len(command) > aheadBytes {
+		return
+	}
 	if l.ops == nil {
 		l.ops = make([]space.Op, 0, PrefetchOps)
 	}
-	var first []byte // the key that the previous command starts with, as all of a hot-key batch do
-	for ; n < min(len(commands), aheadCommands) && len(l.ops) < PrefetchOps/2; n++ {
-		b, c := commands[n], &l.commands[n]
-		parser := wire.NewParser(b)
-		home, _ := space.PartitionID(parser.Uvarint()), parser.Varint()
-		if home == severalPartitions {
-			home, l.participants = parseOnePhase(parser, l.participants[:0])
-		}
-		if partitions.get(home) == nil || len(b) > aheadBytes {
-			continue
-		}
-		c.Ops = l.ops[len(l.ops):]
-		if space.DecodeCommand(c, b[len(b)-parser.Len():]) != nil {
-			c.Ops, l.ops = nil, l.ops[:PrefetchOps]
-			continue
-		}
-		l.ops = l.ops[:min(len(l.ops)+len(c.Ops), PrefetchOps)]
-		l.add(partitions, home, c, first)
-		if i := slices.IndexFunc(c.Ops, func(o space.Op) bool { return len(o.Key) > 0 }); i >= 0 {
-			first = c.Ops[i].Key
-		}
+	c := &l.commands[n]
+	c.Ops = l.ops[len(l.ops):]
+	if space.DecodeCommand(c, command) != nil {
+		c.Ops, l.ops = nil, l.ops[:PrefetchOps]
+		return
 	}
-	l.Run()
-	l.looked = n
-	return n
+	l.ops = l.ops[:min(len(l.ops)+len(c.Ops), PrefetchOps)]
+	l.add(partitions, home, c, l.first)
+	if i := slices.IndexFunc(c.Ops, func(o space.Op) bool { return len(o.Key) > 0 }); i >= 0 {
+		l.first = c.Ops[i].Key
+	}
 }
 
 // add prefetches the entries of a command, except those with the key known.
@@ -99,7 +117,7 @@ func (l *commandPrefetcher) forget() {
 		l.commands[i].Ops = nil
 	}
 	clear(l.ops)
-	l.ops, l.looked = l.ops[:0], 0
+	l.ops, l.looked, l.first = l.ops[:0], 0, nil
 }
 
 // Prefetch prefetches the entries of the first reads into the processor's cache. Any goroutine may call

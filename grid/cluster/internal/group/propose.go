@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/hotkey"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/order"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 	"github.com/spacegrid/spacegrid/internal/sys/admission"
 )
 
@@ -62,25 +64,41 @@ func (l *Leadership) enqueue(buf []byte, subs []rpc.Submission, stamps *Stamps, 
 		defer l.stamps.mu.Unlock()
 		now, all = stamps.at, stamps.overtaken()
 	}
-	for i := range subs {
-		var commit order.Stamp
+	commit := func(i int) order.Stamp {
 		if i < len(stamps.needs) && stamps.needs[i] != noStamp || all && subs[i].Partition != Itself {
-			commit = l.nextLocked(h.ID)
+			return l.nextLocked(h.ID)
 		}
-		at := len(buf)
-		buf = l.appendStamped(buf, &subs[i], now, commit)
-		h.Raft.SubmitFor(w, buf[at:len(buf):len(buf)], func(reply []byte, err error) {
-			err = h.Translate(err)
-			if err == nil && len(reply) == 0 {
-				err = &rpc.NotLeaderError{Group: h.ID} // the partition is not here
-			}
-			// The next entry is not proposed before this returns, so the last applied entry is the command's.
-			out := rpc.Applied(reply, h.Raft.Applied())
-			out.Err = err
-			w.finish(i, out)
-		})
+		return order.Stamp{}
+	}
+
+	level := h.Control.State().Level
+	for next := 0; next < len(subs); {
+		first, n, at := next, batchLength(subs[next:], level), len(buf)
+		if next += n; n == 1 {
+			buf = l.appendStamped(buf, &subs[first], now, commit(first))
+		} else {
+			buf = l.appendBatch(buf, subs[first:next], now, func(i int) order.Stamp { return commit(first + i) })
+		}
+		replica.SubmitBatch(h.Raft, w, buf[at:len(buf):len(buf)], n, func(reply []byte, err error) { l.finish(w, first, n, reply, err) })
 	}
 	return buf
+}
+
+// finish passes on the outcomes of n submissions that were one command of the log.
+func (l *Leadership) finish(w *outcomeCollector, first, n int, reply []byte, err error) {
+	// The next entry is not proposed before this returns, so the last applied entry is the command's.
+	h, replies := l.of, wire.NewParser(reply)
+	index, err := h.Raft.Applied(), h.Translate(err)
+	w.finish(first, n, func() rpc.Outcome {
+		if n > 1 {
+			reply = slices.Clip(replies.Bytes(replies.Len()))
+		}
+		out := rpc.Applied(reply, index)
+		if out.Err = err; err == nil && len(reply) == 0 {
+			out.Err = &rpc.NotLeaderError{Group: h.ID} // the partition is not here
+		}
+		return out
+	})
 }
 
 // appendStamped appends a command in its log format, stamped with the leader's time at now, and with a commit stamp
@@ -136,11 +154,14 @@ type outcomeCollector struct {
 // GaveUp implements replica.Caller. It holds for all commands from one moment on, so none overtakes a dropped one.
 func (w *outcomeCollector) GaveUp() bool { return w.gaveUp.Load() }
 
-func (w *outcomeCollector) finish(i int, out rpc.Outcome) {
+// finish takes n outcomes from next, beginning with that of the command first.
+func (w *outcomeCollector) finish(first, n int, next func() rpc.Outcome) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.outs[i] = out
-	if w.left--; w.left == 0 {
+	for i := range n {
+		w.outs[first+i] = next()
+	}
+	if w.left -= n; w.left == 0 {
 		close(w.done)
 	}
 }
