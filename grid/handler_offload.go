@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/workerrun"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -37,15 +38,19 @@ type methodOffload struct {
 
 // offloadSource is the source of a run that may be passed to a worker.
 type offloadSource interface {
-	// contended reports whether the run must stay here, because it has lost a conflict or others wait for it.
+	// contended reports whether the run must stay here, because it has lost a conflict or others wait for its key.
 	contended() bool
+	// delays reports whether other calls wait for the run, for its key or in a lane.
+	delays() bool
 	// peek returns an entry if this process has it in memory. Its commit must validate it.
 	peek(id space.ID, key []byte) (e space.Entry, present, known bool)
 	// reach reports whether the source can commit to a partition.
 	reach(p space.PartitionID) bool
 }
 
-func (s *groupSource) contended() bool { return s.view.Delays() || s.confined() }
+func (s *groupSource) contended() bool { return s.view.Queued() || s.confined() }
+
+func (s *groupSource) delays() bool { return s.view.Delays() }
 
 func (s *groupSource) peek(id space.ID, key []byte) (e space.Entry, present, known bool) {
 	if s.member.together(id) {
@@ -61,6 +66,8 @@ func (s *gridSource) contended() bool {
 	return s.retried || s.level() < space.LevelMethods || s.g.keyQueues.HasKey(string(s.tx.handler.call.Key))
 }
 
+func (s *gridSource) delays() bool { return false }
+
 func (s *gridSource) peek(space.ID, []byte) (e space.Entry, present, known bool) {
 	return e, false, false
 }
@@ -74,21 +81,29 @@ func (h *hostedHandler) execute(tx *Tx, s offloadSource, abandon func(error)) (r
 	if h.offload == nil || h.g.host.StandIns().Paused.Load() { // a worker does not know the request id, which a test's record has
 		return h.run(tx, abandon)
 	}
-	contended := s.contended()
-	if worker := h.offload.method.Reserve(contended); worker != nil {
-		if result, ok := h.runOnWorker(tx, s, worker); ok {
+	contended, kind := s.contended(), dispatch.ShortRun
+	facts := callroute.Facts{Place: callroute.Runner, Handler: h.profile(), Awaited: contended || s.delays()}
+	if callroute.Choose(&facts) == callroute.Worker {
+		kind = dispatch.MovableRun
+		if result, ok := h.runOnWorker(tx, s); ok {
 			tx.beginCost(h.task) // the worker has counted the run
 			defer tx.countAttempt()
 			return importResult(tx, s, &result, abandon)
 		}
+	} else if contended {
+		kind = dispatch.ContendedRun
 	}
-	local := h.offload.method.BeginLocal(contended)
+	local := h.offload.method.BeginLocal(kind)
 	defer local.End()
 	return h.run(tx, abandon)
 }
 
-// runOnWorker passes a run to a worker, and reports whether its result may be committed.
-func (h *hostedHandler) runOnWorker(tx *Tx, s offloadSource, worker *dispatch.Worker) (workerrun.Result, bool) {
+// runOnWorker passes a run to a worker if one has room, and reports whether there is a result that may be committed.
+func (h *hostedHandler) runOnWorker(tx *Tx, s offloadSource) (workerrun.Result, bool) {
+	worker := h.offload.method.Reserve()
+	if worker == nil {
+		return workerrun.Result{}, false
+	}
 	call, state := tx.handler.call, h.g.unguarded.State()
 	check := worker.User().Checker(state)
 	request := workerrun.Request{Level: tx.source.level(), Key: call.Key, Body: call.Body}

@@ -79,13 +79,15 @@ func (h *handlerRegistry) Profile(call *cluster.Invocation) (callroute.Handler, 
 
 // profile is the part of Profile that predicts no route.
 func (h *hostedHandler) profile() callroute.Handler {
-	return callroute.Handler{Length: h.route.lengths().Length(), Hosted: true, Confined: h.route == nil, Across: h.Across}
+	known := h.route.lengths().Report().Handler()
+	known.Hosted, known.Confined, known.Across = true, h.route == nil, h.Across
+	return known
 }
 
 // LengthOf returns the length of the recent runs of a call's handler.
-func (h *handlerRegistry) LengthOf(call *cluster.Invocation) callroute.Length {
+func (h *handlerRegistry) LengthOf(call *cluster.Invocation) callroute.Report {
 	if handler := h.find(call); handler != nil {
-		return handler.route.lengths().Length()
+		return handler.route.lengths().Report()
 	}
-	return callroute.Long
+	return callroute.Report(callroute.Long)
 }

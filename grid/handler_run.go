@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
@@ -37,6 +38,8 @@ type handlerRun struct {
 	// scope and txn are the context and the transaction that the handler receives.
 	scope hosting.Run
 	txn   Txn
+	// measured has the reads of the handler so far.
+	measured callroute.Run
 }
 
 // attach makes tx the transaction of a run of call.
@@ -123,11 +126,12 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 		})
 	}
 	tx.beginCost(h.task)
+	tx.handler.measured = callroute.Run{} // without the read of the deduplication record
 	begun := h.task.Begin()
 	response, err = h.serve(tx)
 	late := limit != nil && !limit.Stop()
 	took := h.task.End(begun, late)
-	h.route.lengths().CountRun(took)
+	h.route.lengths().CountRun(tx.handler.measure(took))
 	if tx.countRun(took, err); !tx.handler.onWorker {
 		tx.countAttempt()
 	}

@@ -56,9 +56,9 @@ func (n *localNode) profile(call *Invocation) (callroute.Handler, *callroute.Met
 }
 
 // lengthOf returns the length of a call's handler. An Invoker that does not time its runs counts as long.
-func (n *localNode) lengthOf(call *Invocation) callroute.Length {
+func (n *localNode) lengthOf(call *Invocation) callroute.Report {
 	if n.ext.across == nil {
-		return callroute.Long
+		return callroute.Report(callroute.Long)
 	}
 	return n.ext.across.LengthOf(call)
 }
@@ -90,7 +90,7 @@ func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 	for {
 		route, left := callroute.Choose(&x.facts), rpc.ErrLeaderOnly
 		switch route {
-		case callroute.Spread:
+		case callroute.Spread, callroute.ToFollower:
 			reply, passed, err = router.PassOn(ctx, n.router, h.ID, x.call)
 		case callroute.Routed:
 			reply, err = n.ext.across.InvokeRouted(withTrace(ctx, x.call), x.call, &n.handlers)

@@ -24,8 +24,8 @@ type acrossInvoker interface {
 	// Profile returns what is known of the handler of a call, and its meter, which may be nil. Each call of it counts as a
 	// call of the handler that the predictions apply to.
 	Profile(call *Invocation) (callroute.Handler, *callroute.Meter)
-	// LengthOf returns only the handler's length.
-	LengthOf(call *Invocation) callroute.Length
+	// LengthOf returns only what callers are told of the handler.
+	LengthOf(call *Invocation) callroute.Report
 	// InvokeAcross runs the call and returns its OpRespond operations. left is the time until the call's
 	// identity expires, which is five seconds after the caller's deadline.
 	InvokeAcross(ctx context.Context, call *Invocation, left time.Duration, pool *stack.Pool) ([]space.Op, error)

@@ -193,7 +193,7 @@ func (c *meteredService) Usher(ctx context.Context, g GroupID, call *Invocation,
 }
 
 // LengthOf implements rpc.Usher.
-func (c *meteredService) LengthOf(call *Invocation) callroute.Length { return c.n.lengthOf(call) }
+func (c *meteredService) LengthOf(call *Invocation) callroute.Report { return c.n.lengthOf(call) }
 
 // Control counts a change of spaces, sinks or members.
 func (c *meteredService) Control(ctx context.Context, command Command) (Reply, error) {

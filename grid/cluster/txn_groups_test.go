@@ -178,7 +178,7 @@ func (recordedOnly) Profile(*Invocation) (callroute.Handler, *callroute.Meter) {
 	return callroute.Handler{Length: callroute.Long, Hosted: true, Across: true}, nil
 }
 
-func (recordedOnly) LengthOf(*Invocation) callroute.Length { return callroute.Long }
+func (recordedOnly) LengthOf(*Invocation) callroute.Report { return callroute.Report(callroute.Long) }
 
 func (recordedOnly) InvokeAcross(context.Context, *Invocation, time.Duration, *stack.Pool) ([]space.Op, error) {
 	return nil, errors.New("the call has run again")

@@ -17,10 +17,37 @@ const (
 	Long
 )
 
+// Report is what a leader tells callers of a handler: its Length, and the flag needsReplica. It is part of the protocol.
+// The zero value stands for an unknown handler.
+type Report uint8
+
+const needsReplica Report = 4
+
+// Handler returns what a caller learns from the report.
+func (r Report) Handler() Handler {
+	return Handler{Length: Length(r &^ needsReplica), NeedsReplica: r&needsReplica != 0}
+}
+
+// Run is one run of a handler.
+type Run struct {
+	// Time is how long it took, and Reading the part of that in its reads and searches. Reads is their number.
+	Time, Reading time.Duration
+	Reads         int
+}
+
+// paysWithoutReplica reports whether the leader would spend less on the run if a process without data made it. That
+// process saves the leader what the handler computes, and sends it a request for each read.
+func (r Run) paysWithoutReplica() bool {
+	return r.Time-r.Reading >= mediumRun+time.Duration(max(r.Reads-1, 0))*remoteRead
+}
+
 const (
-	// mediumRun is the time from which a run is worth passing on. maxMediumRuns bounds the counter of those.
-	mediumRun     = 50 * time.Microsecond
-	maxMediumRuns = 16
+	// mediumRun is what it costs a leader to pass a run on, to serve one read, and to receive the result. remoteRead is
+	// the cost of each further read.
+	mediumRun  = 50 * time.Microsecond
+	remoteRead = 25 * time.Microsecond
+	// maxVotes bounds a majority.
+	maxVotes = 16
 
 	// A token bucket limits the mean time that a handler's runs take of a lane to laneRun. A run is charged no more than
 	// maxCharge, because a busy machine interrupts short ones too. One that has stalled a lane is charged stallCharge besides.
@@ -34,9 +61,9 @@ const (
 // Meter measures the Length of one handler on one member. The zero value is Short. It is safe for concurrent use: an
 // update may then be lost, which does no harm. A nil Meter is Long, and counts nothing.
 type Meter struct {
-	// medium is a saturating counter, which rises with each run of at least mediumRun and falls with the others.
-	medium atomic.Int32
-	credit atomic.Int64 // a time.Duration
+	// medium counts the runs of at least mediumRun, and computes those that pay without a replica.
+	medium, computes majority
+	credit           atomic.Int64 // a time.Duration
 }
 
 // Length returns the handler's class.
@@ -44,23 +71,28 @@ func (m *Meter) Length() Length {
 	switch {
 	case m == nil || m.credit.Load() < 0:
 		return Long
-	case m.medium.Load() >= maxMediumRuns/2:
+	case m.medium.holds():
 		return Medium
 	}
 	return Short
 }
 
-// CountRun records how long a run took.
-func (m *Meter) CountRun(took time.Duration) {
+// Report returns the handler's class, and whether it needs a replica.
+func (m *Meter) Report() Report {
+	if m == nil || m.computes.holds() {
+		return Report(m.Length())
+	}
+	return Report(m.Length()) | needsReplica
+}
+
+// CountRun records a run.
+func (m *Meter) CountRun(r Run) {
 	if m == nil {
 		return
 	}
-	if medium := m.medium.Load(); took >= mediumRun && medium < maxMediumRuns {
-		m.medium.Store(medium + 1)
-	} else if took < mediumRun && medium > 0 {
-		m.medium.Store(medium - 1)
-	}
-	m.charge(min(took, maxCharge) - laneRun)
+	m.medium.count(r.Time >= mediumRun)
+	m.computes.count(r.paysWithoutReplica())
+	m.charge(min(r.Time, maxCharge) - laneRun)
 }
 
 // CountStall records that a lane has gone on without a run, which may never end.
@@ -76,3 +108,17 @@ func (m *Meter) charge(d time.Duration) {
 		m.credit.Store(after)
 	}
 }
+
+// majority is a saturating counter, which tells whether something is true of most recent runs. Unlike a mean, it ignores the few
+// runs during which the process was not scheduled.
+type majority struct{ votes atomic.Int32 }
+
+func (m *majority) count(yes bool) {
+	if votes := m.votes.Load(); yes && votes < maxVotes {
+		m.votes.Store(votes + 1)
+	} else if !yes && votes > 0 {
+		m.votes.Store(votes - 1)
+	}
+}
+
+func (m *majority) holds() bool { return m.votes.Load() >= maxVotes/2 }

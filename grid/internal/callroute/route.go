@@ -16,6 +16,8 @@ const (
 	Single
 	// Spread goes to a follower, or to a member without data.
 	Spread
+	// ToFollower is Spread without the members that hold no data.
+	ToFollower
 
 	// A member's routes to a commit.
 
@@ -32,6 +34,15 @@ const (
 	// Decline returns the call from a follower to its caller, for the leader.
 	Decline
 
+	// The routes of one run, within a member's route to a commit.
+
+	// Worker passes the run to a worker of the member, if one has room.
+	Worker
+	// Here runs in the member's process.
+	Here
+
+	// ToOther are the routes to another member than the leader.
+	ToOther = Spread | ToFollower
 	// InGroup are the routes that use the memory of one group.
 	InGroup = Lane | Queue | Alone
 )
@@ -39,11 +50,13 @@ const (
 // Place is where a route is chosen.
 type Place uint8
 
-// The places. A follower is here any member that does not lead the call's group.
+// The places. A follower is here any member that does not lead the call's group. A runner is a member that is about
+// to run the handler.
 const (
 	Caller Place = iota
 	Leader
 	Follower
+	Runner
 )
 
 const (
@@ -82,11 +95,18 @@ type Facts struct {
 	Unplaced bool
 	// Queued says that the routing key has a queue on the leader, and HasReplica that a follower holds the call's group.
 	Queued, HasReplica bool
+
+	// Of a runner.
+
+	// Awaited says that other calls wait for the run, or that it has lost a conflict.
+	Awaited bool
 }
 
-// Handler is what a member knows of the handler of a call. A caller knows only its Length.
+// Handler is what a member knows of the handler of a call. A caller knows only its Report.
 type Handler struct {
 	Length Length
+	// NeedsReplica says that it computes for less time than the leader would take to serve its reads to another process.
+	NeedsReplica bool
 	// Hosted says that it is registered and can run outside the memory of a group, and Confined that it uses only one partition.
 	Hosted, Confined bool
 	// Across says that it was added with HandleAcross.
@@ -102,6 +122,8 @@ func Choose(f *Facts) Route {
 		return f.fromCaller()
 	case Leader:
 		return f.onLeader()
+	case Runner:
+		return f.onRunner()
 	default:
 		return f.onFollower()
 	}
@@ -117,8 +139,8 @@ func (f *Facts) fromCaller() Route {
 	switch {
 	case shares && f.Probe && !f.Script:
 		return Shared
-	case f.Length != Short && !hot && !f.Script && f.untried(Spread|Shared):
-		return Spread
+	case f.Length != Short && !hot && !f.Script && f.untried(ToOther|Shared):
+		return f.toOther()
 	case shares && (f.Length != Long && !f.Script || f.KeyCalls > minKeyCalls):
 		return Shared
 	}
@@ -128,7 +150,7 @@ func (f *Facts) fromCaller() Route {
 func (f *Facts) onLeader() Route {
 	switch {
 	case f.Unplaced && f.Hosted && !f.Retry && f.Length != Short && f.Level >= space.LevelGroups && f.Tried == 0:
-		return Spread
+		return f.toOther()
 	case f.skipsGroup() || !f.untried(InGroup):
 		if f.mayRoute() {
 			return Routed
@@ -155,6 +177,20 @@ func (f *Facts) onFollower() Route {
 		return Routed
 	}
 	return Decline
+}
+
+func (f *Facts) onRunner() Route {
+	if f.Awaited || f.Length == Short || f.NeedsReplica {
+		return Here
+	}
+	return Worker
+}
+
+func (f *Facts) toOther() Route {
+	if f.NeedsReplica {
+		return ToFollower
+	}
+	return Spread
 }
 
 // NeedsTransact reports whether a call must not commit as a command of its group. From space.LevelMethods on that holds for a

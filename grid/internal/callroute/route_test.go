@@ -15,7 +15,7 @@ func routes(f Facts) (all []Route) {
 	}
 	for range 8 {
 		r := Choose(&f)
-		if all = append(all, r); r&(Single|Transact|Decline) != 0 || r == Routed && f.Place == Follower {
+		if all = append(all, r); r&(Single|Transact|Decline|Worker|Here) != 0 || r == Routed && f.Place == Follower {
 			break
 		}
 		f.Tried |= r
@@ -33,6 +33,7 @@ func TestChoose(t *testing.T) {
 	leaves, across := with(func(h *Handler) { h.LeavesGroup = true }), with(func(h *Handler) { h.Across = true })
 	contended := with(func(h *Handler) { h.LeavesGroup, h.LeavesRouted = true, true })
 	confined := with(func(h *Handler) { h.Confined = true })
+	reads, readsLong := Handler{Hosted: true, Length: Medium, NeedsReplica: true}, Handler{Hosted: true, Length: Long, NeedsReplica: true}
 
 	for name, c := range map[string]struct {
 		facts Facts
@@ -42,6 +43,13 @@ func TestChoose(t *testing.T) {
 		"short calls":                    {Facts{Calls: 64, Handler: short}, []Route{Shared, Single}},
 		"medium calls":                   {Facts{Calls: 64, Handler: medium}, []Route{Spread, Shared, Single}},
 		"long calls":                     {Facts{Calls: 64, Handler: long}, []Route{Spread, Single}},
+		"calls that mostly read":         {Facts{Calls: 64, Handler: reads}, []Route{ToFollower, Shared, Single}},
+		"long calls that mostly read":    {Facts{Calls: 64, Handler: readsLong}, []Route{ToFollower, Single}},
+		"a released client's reads":      {Facts{Place: Leader, Unplaced: true, Handler: reads}, []Route{ToFollower, Lane, Routed, Transact}},
+		"a run that computes":            {Facts{Place: Runner, Handler: long}, []Route{Worker}},
+		"a run that others wait for":     {Facts{Place: Runner, Awaited: true, Handler: long}, []Route{Here}},
+		"a long run that mostly reads":   {Facts{Place: Runner, Handler: readsLong}, []Route{Here}},
+		"a short run":                    {Facts{Place: Runner, Handler: short}, []Route{Here}},
 		"a probe of a long call":         {Facts{Calls: 64, Probe: true, Handler: long}, []Route{Shared, Single}},
 		"long calls for a warm key":      {Facts{Calls: 64, KeyCalls: 8, Handler: long}, []Route{Single}},
 		"long calls for a hot key":       {Facts{Calls: 64, KeyCalls: 60, Handler: long}, []Route{Shared, Single}},
@@ -96,7 +104,7 @@ func TestMeter(t *testing.T) {
 		{"runs that never end", 0, 0, 6, Long},
 	} {
 		for range step.runs {
-			m.CountRun(step.took)
+			m.CountRun(Run{Time: step.took})
 		}
 		for range step.stalls {
 			m.CountStall()
@@ -104,5 +112,35 @@ func TestMeter(t *testing.T) {
 		if got := m.Length(); got != step.want {
 			t.Errorf("after %s the length is %d, want %d", step.what, got, step.want)
 		}
+	}
+}
+
+// A handler needs a replica unless most of its runs compute for longer than the leader would take to serve their reads.
+func TestWhichHandlersNeedAReplica(t *testing.T) {
+	const µs = time.Microsecond
+	sale := Run{Time: 80 * µs, Reading: 20 * µs, Reads: 5}
+	for name, c := range map[string]struct {
+		runs []Run // in turn
+		want Handler
+	}{
+		"200 µs and two reads":     {[]Run{{Time: 210 * µs, Reading: 5 * µs, Reads: 2}}, Handler{Length: Long}},
+		"5 ms and 100 reads":       {[]Run{{Time: 5200 * µs, Reading: 200 * µs, Reads: 100}}, Handler{Length: Long}},
+		"80 µs and one read":       {[]Run{{Time: 80 * µs, Reading: 2 * µs, Reads: 1}}, Handler{Length: Medium}},
+		"80 µs and five reads":     {[]Run{sale}, Handler{Length: Medium, NeedsReplica: true}},
+		"200 µs and 100 reads":     {[]Run{{Time: 400 * µs, Reading: 200 * µs, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
+		"a read that waits":        {[]Run{{Time: 5020 * µs, Reading: 5000 * µs, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
+		"interrupted now and then": {[]Run{sale, sale, {Time: time.Second, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
+		"a short run":              {[]Run{{Time: 10 * µs, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
+	} {
+		var m Meter
+		for i := range 300 {
+			m.CountRun(c.runs[i%len(c.runs)])
+		}
+		if got := m.Report().Handler(); got != c.want {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
+		}
+	}
+	if got := Report(0).Handler(); got != (Handler{Length: Medium}) {
+		t.Errorf("an unknown handler is %+v", got)
 	}
 }

@@ -75,8 +75,8 @@ func (r *Router) send(ctx context.Context, x *pendingInvocation, load *keyLoad) 
 	for {
 		route := callroute.Choose(&facts)
 		switch route {
-		case callroute.Spread:
-			if r.invokeOnFollower(ctx, x) {
+		case callroute.Spread, callroute.ToFollower:
+			if r.invokeOnFollower(ctx, x, route) {
 				return
 			}
 		case callroute.Shared:

@@ -46,8 +46,8 @@ type declineCount struct {
 
 // invokeOnFollower makes the first attempt of a call on a follower, if there is one for it. It reports whether the call has
 // ended.
-func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation) (ended bool) {
-	choice, ok := r.chooseFollower(ctx, x)
+func (r *Router) invokeOnFollower(ctx context.Context, x *pendingInvocation, route callroute.Route) (ended bool) {
+	choice, ok := r.chooseFollower(ctx, x, route)
 	if !ok {
 		return false
 	}
@@ -73,10 +73,12 @@ func PassOn(ctx context.Context, r *Router, g control.GroupID, call *rpc.Invocat
 	load := r.calls.enter(call.Key)
 	done = func() { r.calls.leave(load) }
 	x := pendingInvocation{Invocation: *call, group: g}
-	if facts := r.factsOf(&x, load); callroute.Choose(&facts) != callroute.Spread {
+	facts := r.factsOf(&x, load)
+	route := callroute.Choose(&facts)
+	if route&callroute.ToOther == 0 {
 		return nil, done, rpc.ErrLeaderOnly
 	}
-	choice, ok := r.chooseFollower(ctx, &x)
+	choice, ok := r.chooseFollower(ctx, &x, route)
 	if !ok || choice.member == r.cfg.Self {
 		return nil, done, rpc.ErrLeaderOnly
 	}
@@ -96,8 +98,8 @@ type followerChoice struct {
 }
 
 // chooseFollower returns the follower that should run a call, and false if the leader should.
-func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation) (followerChoice, bool) {
-	member, ok := r.followerFor(x)
+func (r *Router) chooseFollower(ctx context.Context, x *pendingInvocation, route callroute.Route) (followerChoice, bool) {
+	member, ok := r.followerFor(x, route)
 	if !ok {
 		return followerChoice{}, false
 	}

@@ -24,7 +24,7 @@ type callLoad struct {
 	seed  maphash.Seed
 	began time.Time
 	// lengthHere is nil outside of a member.
-	lengthHere func(*rpc.Invocation) callroute.Length
+	lengthHere func(*rpc.Invocation) callroute.Report
 
 	inProgress atomic.Int32
 	keys       [callroute.KeyBuckets]keyLoad
@@ -42,7 +42,7 @@ type reportedLength struct {
 
 // MeasureLocally makes the router of a member use that member's own measurements for the groups that it leads. Call it
 // before r is used.
-func MeasureLocally(r *Router, length func(*rpc.Invocation) callroute.Length) {
+func MeasureLocally(r *Router, length func(*rpc.Invocation) callroute.Report) {
 	r.calls.lengthHere = length
 }
 
@@ -59,13 +59,13 @@ func (c *callLoad) leave(load *keyLoad) {
 }
 
 // lengthOf returns the reported length of a handler. If that is old, it tells one caller to probe for it.
-func (c *callLoad) lengthOf(bucket int) (length callroute.Length, probe bool) {
+func (c *callLoad) lengthOf(bucket int) (length callroute.Report, probe bool) {
 	known, now := &c.lengths[bucket], time.Since(c.began)
 	until := known.until.Load()
-	return callroute.Length(known.length.Load()), now >= time.Duration(until) && known.until.CompareAndSwap(until, int64(now+lengthTime))
+	return callroute.Report(known.length.Load()), now >= time.Duration(until) && known.until.CompareAndSwap(until, int64(now+lengthTime))
 }
 
-func (c *callLoad) report(bucket int, length callroute.Length) {
+func (c *callLoad) report(bucket int, length callroute.Report) {
 	if known := &c.lengths[bucket].length; known.Load() != uint32(length) {
 		known.Store(uint32(length))
 	}
@@ -83,9 +83,10 @@ func (r *Router) factsOf(x *pendingInvocation, load *keyLoad) callroute.Facts {
 	f.Level, f.KeyCalls, f.Leads = r.State().Level, int(load.calls.Load()), r.leadsHere(x.group)
 	f.Large, f.Script = len(x.Body)+len(x.ID) > maxBatchedCallBytes, x.Unit == access.PortUnit
 	if f.Leads && c.lengthHere != nil {
-		f.Length = c.lengthHere(&x.Invocation)
+		f.Handler = c.lengthHere(&x.Invocation).Handler()
 	} else {
-		f.Length, f.Probe = c.lengthOf(x.bucket)
+		report, probe := c.lengthOf(x.bucket)
+		f.Handler, f.Probe = report.Handler(), probe
 	}
 	return f
 }

@@ -3,6 +3,7 @@ package router
 import (
 	"slices"
 
+	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -44,13 +45,16 @@ func (r *Router) spareMembers(s *control.State) []control.MemberID {
 
 // followerFor returns the member that should run a call, and false if that is the leader. A member that could be chosen
 // keeps the calls that begin in its own process.
-func (r *Router) followerFor(x *pendingInvocation) (control.MemberID, bool) {
+func (r *Router) followerFor(x *pendingInvocation, route callroute.Route) (control.MemberID, bool) {
 	s := r.State()
 	g, ok := s.Group(x.group)
 	if !ok || len(g.Replicas) == 0 || s.Level < space.LevelGroups && (len(s.Groups) != 1 || !control.PrefersOneGroup(s)) {
 		return "", false
 	}
 	leader, spares := r.presumedLeader(g.ID, g, 0), r.spareMembers(s)
+	if route == callroute.ToFollower {
+		spares = nil
+	}
 	if self := r.cfg.Self; r.cfg.Local != nil && self != leader {
 		if own, holds := g.Replica(self); holds || slices.Contains(spares, self) {
 			return self, !holds || own.Role == control.Voter

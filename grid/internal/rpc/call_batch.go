@@ -19,7 +19,7 @@ import (
 // ready, so no call waits for another's.
 //
 // A request of the kind CallShared is a sequence of calls, each with its timeout in milliseconds and its length. A stream item
-// has a count, then for each of that many calls its index in the request and the callroute.Length of its handler, and
+// has a count, then for each of that many calls its index in the request and the callroute.Report of its handler, and
 // then their outcomes, encoded as for Submit. Clients up to 0.7.0 send CallParty, which has neither timeouts nor lengths.
 
 const (
@@ -42,7 +42,7 @@ type Usher interface {
 	// called once, on any goroutine, with what Invoke would have returned. answer must not block.
 	Usher(ctx context.Context, g control.GroupID, call *Invocation, answer func(Outcome)) bool
 	// LengthOf returns the length of the recent runs of a call's handler.
-	LengthOf(call *Invocation) callroute.Length
+	LengthOf(call *Invocation) callroute.Report
 }
 
 // batchedCall is a call in a batch.
@@ -54,7 +54,7 @@ type batchedCall struct {
 // Answer is the outcome of a call in a batch.
 type Answer struct {
 	Place  int // the call's index
-	Length callroute.Length
+	Length callroute.Report
 	Outcome
 }
 

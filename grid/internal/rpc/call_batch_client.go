@@ -68,7 +68,7 @@ func parseAnswers(b []byte, answered []bool) ([]Answer, error) {
 		if at >= uint64(len(answered)) || answered[at] {
 			return nil, wire.ErrMalformed
 		}
-		answers[i].Place, answers[i].Length, answered[at] = int(at), callroute.Length(p.Byte()), true
+		answers[i].Place, answers[i].Length, answered[at] = int(at), callroute.Report(p.Byte()), true
 	}
 	if err := p.Err(); err != nil {
 		return nil, err

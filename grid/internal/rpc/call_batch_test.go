@@ -22,7 +22,7 @@ func (echo) Usher(_ context.Context, _ control.GroupID, call *Invocation, answer
 	return len(call.Body) > 0
 }
 
-func (echo) LengthOf(*Invocation) callroute.Length { return callroute.Short }
+func (echo) LengthOf(*Invocation) callroute.Report { return callroute.Report(callroute.Short) }
 
 // Invoke answers a call that was not enqueued with the time that it has.
 func (echo) Invoke(ctx context.Context, _ control.GroupID, _ Invocation) ([]byte, error) {
@@ -48,7 +48,7 @@ func TestAPartyIsAnsweredInPieces(t *testing.T) {
 			if left--; len(want) == 0 {
 				want = []byte("1h0m0s")
 			}
-			if !bytes.Equal(a.Reply, want) || a.Err != nil || a.Length != callroute.Short {
+			if !bytes.Equal(a.Reply, want) || a.Err != nil || a.Length != callroute.Report(callroute.Short) {
 				t.Errorf("call %d: %d bytes, length %d, %v", a.Place, len(a.Reply), a.Length, a.Err)
 			}
 		}

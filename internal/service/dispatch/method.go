@@ -16,11 +16,6 @@ import (
 // the worker fails, the member runs it.
 
 const (
-	// minOffloadTime is the time from which a run is long. Passing on a shorter one would cost the member about as much
-	// as running it.
-	minOffloadTime = 50 * time.Microsecond
-	// maxLongRuns bounds the counter of a method's long runs. From half of it on, they go to workers.
-	maxLongRuns = 16
 	// localShare is the inverse of the share of its time for which a member runs a method itself although it has workers.
 	// At a low load that saves a round trip, and at any load it keeps the time of a run known. localBurst is how far that
 	// allowance accumulates, and maxLocalDebt how long one run can use it up.
@@ -56,14 +51,11 @@ func (ms *Methods) Method(d *Dispatcher, name string) *Method {
 	return &Method{d: d, of: ms, demand: demand{handler: methodPrefix + name, forwarded: true, onWorker: true}}
 }
 
-// Method decides where the runs of one method take place. It is safe for concurrent use.
+// Method finds a worker for the runs of one method that are worth passing on. It is safe for concurrent use.
 type Method struct {
 	d      *Dispatcher
 	of     *Methods
 	demand demand
-	// long is a saturating counter, which rises with each long run on the member and falls with each short one. Unlike a
-	// mean, it ignores the few runs during which the process was not scheduled.
-	long atomic.Int32
 	// localFrom is when the member's allowance of time is no longer used up (a token bucket).
 	localFrom atomic.Int64
 	turns     uint64 // guarded by d.mu
@@ -77,11 +69,11 @@ type Worker struct {
 	link   context.Context // ends when the worker falls silent
 }
 
-// Reserve returns the least busy worker if the next run should go there, and otherwise nil. contended says that the run
-// is for a hot key. The caller must call [Worker.Run].
-func (m *Method) Reserve(contended bool) *Worker {
+// Reserve returns the least busy worker for a movable run, or nil if the member should make it. The caller must call
+// [Worker.Run].
+func (m *Method) Reserve() *Worker {
 	d := m.d
-	if contended || m.long.Load() < maxLongRuns/2 || int64(d.now()) >= m.localFrom.Load() {
+	if int64(d.now()) >= m.localFrom.Load() {
 		return nil
 	}
 	d.mu.Lock()
@@ -125,6 +117,16 @@ func (w *Worker) Run(ctx context.Context, request []byte) (result []byte, ok boo
 	return r.Body, true
 }
 
+// RunKind says whether a worker could have taken a run.
+type RunKind uint8
+
+// The kinds of runs.
+const (
+	MovableRun   RunKind = iota
+	ContendedRun         // for a hot key
+	ShortRun             // it computes too little to be worth passing on
+)
+
 // LocalRun is a run on the member.
 type LocalRun struct {
 	m     *Method
@@ -133,14 +135,15 @@ type LocalRun struct {
 }
 
 // BeginLocal notes that the member runs the method itself. The caller must call End.
-func (m *Method) BeginLocal(contended bool) LocalRun {
-	r := LocalRun{m: m, began: m.d.now()}
-	switch {
-	case contended:
+func (m *Method) BeginLocal(kind RunKind) LocalRun {
+	r := LocalRun{m: m}
+	switch kind {
+	case ContendedRun:
 		m.of.contended.Add(1)
-	case m.long.Load() < maxLongRuns/2:
+	case ShortRun:
 		m.of.short.Add(1)
-	default:
+	case MovableRun:
+		r.began = m.d.now()
 		m.d.mu.Lock()
 		defer m.d.mu.Unlock()
 		if r.unit = m.d.units[m.of.unit]; r.unit != nil {
@@ -151,19 +154,13 @@ func (m *Method) BeginLocal(contended bool) LocalRun {
 	return r
 }
 
-// End notes that the run has returned. Concurrent runs may lose an update of the estimates, which does no harm.
+// End notes that the run has returned. Concurrent runs may lose an update of the allowance, which does no harm.
 func (r *LocalRun) End() {
-	m, now := r.m, r.m.d.now()
-	took, long := now-r.began, m.long.Load()
-	switch {
-	case took >= minOffloadTime && long < maxLongRuns:
-		m.long.Store(long + 1)
-	case took < minOffloadTime && long > 0:
-		m.long.Store(long - 1)
-	}
 	if r.unit == nil {
 		return
 	}
+	m, now := r.m, r.m.d.now()
+	took := now - r.began
 	m.localFrom.Store(int64(min(max(time.Duration(m.localFrom.Load()), now-localBurst)+localShare*took, now+maxLocalDebt)))
 	m.d.mu.Lock()
 	defer m.d.mu.Unlock()

@@ -191,11 +191,11 @@ func (s *service) Usher(ctx context.Context, g control.GroupID, call *rpc.Invoca
 	return queued
 }
 
-func (s *service) LengthOf(call *rpc.Invocation) callroute.Length {
+func (s *service) LengthOf(call *rpc.Invocation) callroute.Report {
 	if inner, takes := s.inner.(rpc.Usher); takes && s.May(access.Need{Right: access.Call, Name: call.Unit}) == nil {
 		return inner.LengthOf(call)
 	}
-	return callroute.Medium
+	return callroute.Report(callroute.Medium)
 }
 
 func (s *service) Follow(ctx context.Context, req rpc.FollowRequest, send func(rpc.FollowItem) error) error {

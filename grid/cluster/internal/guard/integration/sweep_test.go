@@ -271,7 +271,9 @@ type welcoming struct {
 	full bool // it enqueues no call
 }
 
-func (w *welcoming) LengthOf(*rpc.Invocation) callroute.Length { return callroute.Short }
+func (w *welcoming) LengthOf(*rpc.Invocation) callroute.Report {
+	return callroute.Report(callroute.Short)
+}
 
 func (w *welcoming) Invoke(_ context.Context, _ control.GroupID, call rpc.Invocation) ([]byte, error) {
 	w.id = call.ID
