@@ -98,6 +98,7 @@ func (s *gridSource) searchLimit(id space.ID, one bool) int {
 }
 
 func (s *gridSource) fetch(x *txEntry, versioned bool) error {
+	defer s.tx.endRead(s.tx.beginRead())
 	return s.tx.failed(s.fetchRemote(x, versioned))
 }
 
@@ -125,6 +126,7 @@ func (s *gridSource) fetchRemote(x *txEntry, versioned bool) error {
 }
 
 func (s *gridSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	defer s.tx.endRead(s.tx.beginRead())
 	s.warnOfMemoryOnly(def)
 	stored, queries, err := s.searchLeaders(def, q, s.searchLimit(def.ID, one))
 	if err != nil {

@@ -156,6 +156,7 @@ func (s *groupSource) keptLease(x *txEntry) time.Duration {
 }
 
 func (s *groupSource) fetch(x *txEntry, _ bool) error {
+	defer s.tx.endRead(s.tx.beginRead())
 	e, code := s.view.GetIn(x.partition, x.key.space, x.entry.Key)
 	return s.tx.fetched(x, &e, code)
 }
@@ -179,6 +180,7 @@ func (tx *Tx) fetched(x *txEntry, e *space.Entry, code space.Code) error {
 }
 
 func (s *groupSource) search(def *space.Definition, q txQuery, one bool) ([]Entry, error) {
+	defer s.tx.endRead(s.tx.beginRead())
 	s.tx.noteMemoryOnly(def)
 	partitions, err := s.narrowed(def, &q)
 	if err != nil {

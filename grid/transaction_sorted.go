@@ -212,6 +212,7 @@ func (q *sortedTxQuery) boundAt(last []byte) []byte {
 const sortedFeature = "a query with an order or a limit in a transaction"
 
 func (s *groupSource) searchSorted(q *sortedTxQuery) ([]Entry, error) {
+	defer s.tx.endRead(s.tx.beginRead())
 	if s.level() < space.LevelMethods {
 		return nil, &space.Error{
 			Code: space.CodeInvalid, Detail: fmt.Sprintf("%s needs a grid at level %d", sortedFeature, space.LevelMethods), Hint: "finish the upgrade: spacegrid upgrade finish",
@@ -237,6 +238,7 @@ func (s *groupSource) searchSorted(q *sortedTxQuery) ([]Entry, error) {
 }
 
 func (s *gridSource) searchSorted(q *sortedTxQuery) ([]Entry, error) {
+	defer s.tx.endRead(s.tx.beginRead())
 	s.warnOfMemoryOnly(q.def)
 	if err := s.g.needLevel(s.tx.ctx, space.LevelMethods, sortedFeature); err != nil {
 		return nil, s.tx.failed(err)
