@@ -111,6 +111,7 @@ func (m Method[Request, Response]) call(ctx context.Context, request *Request, s
 	began := time.Now()
 	response, err = gocodec.Exchange[Response](request, func(body []byte) ([]byte, error) { return send(key, body) })
 	room.ObserveCall(ctx, m.Name, began, err)
+	hosting.TaskOf(ctx).CountMethodWait(time.Since(began))
 	return response, err
 }
 

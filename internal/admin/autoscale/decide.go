@@ -187,7 +187,7 @@ func (d Declaration) explain(l Load) string {
 	case ReasonJobs:
 		return fmt.Sprintf("%d jobs need %d at %g each", l.Jobs, n, d.Target.Jobs)
 	default:
-		return fmt.Sprintf("%.0f concurrent calls need %d at %g each", l.Concurrency(), n, d.Target.Concurrency)
+		return fmt.Sprintf("%.0f concurrent calls need %d at %g each", l.scalable(), n, d.Target.Concurrency)
 	}
 }
 

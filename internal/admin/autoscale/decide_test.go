@@ -24,6 +24,8 @@ func TestNeed(t *testing.T) {
 		want   Need
 	}{
 		{Load{Running: 212, Waiting: 95, CPU: 3.1, Jobs: 40, OnMembers: 3}, 0, Need{8, 5, ReasonConcurrency}},
+		{Load{Running: 400, Waiting: 400, Blocked: 380, CPU: 2, OnMembers: 3}, 0, Need{3, 0, ReasonCPU}},
+		{Load{Running: 400, Waiting: 400, Blocked: 300, CPU: 2, OnMembers: 3}, 0, Need{5, 2, ReasonConcurrency}},
 		{Load{Running: 100, Rejected: 1000, Duration: 0.1}, 0, Need{5, 5, ReasonConcurrency}},
 		{Load{CPU: 4.2}, 0, Need{6, 6, ReasonCPU}},
 		{Load{Jobs: 201}, 0, Need{5, 5, ReasonJobs}},

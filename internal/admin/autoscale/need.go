@@ -42,9 +42,11 @@ type Load struct {
 	Instances int     `json:"instances"` // workers and members
 	OnMembers int     `json:"on_members"`
 	// MethodLimit names why more workers would not carry more calls of methods, and MethodAdvice says what to do.
-	// Both are empty without such a limit. No decision depends on them.
+	// Both are empty without such a limit.
 	MethodLimit  string `json:"method_limit,omitempty"`
 	MethodAdvice string `json:"method_advice,omitempty"`
+	// Blocked is the part of Running that waits for methods under that limit.
+	Blocked float64 `json:"blocked,omitempty"`
 }
 
 // Concurrency returns the calls that would be in flight if none were rejected (Little's law).
@@ -64,9 +66,18 @@ func (d Declaration) Need(l Load, now time.Time) Need {
 	return Need{Need: n, Workers: max(n-l.OnMembers, 0), Reason: reason}
 }
 
+// scalable returns the part of the concurrency that more instances would help. The calls that wait for a slot or are rejected
+// are taken to be like those that run.
+func (l Load) scalable() float64 {
+	if l.Blocked == 0 {
+		return l.Concurrency()
+	}
+	return l.Concurrency() * (1 - l.Blocked/max(l.Running, l.Blocked))
+}
+
 func (d Declaration) demand(l Load) (int, Reason) {
 	return largest(
-		signal{l.Concurrency(), d.Target.Concurrency, ReasonConcurrency},
+		signal{l.scalable(), d.Target.Concurrency, ReasonConcurrency},
 		signal{l.CPU, d.Target.CPU, ReasonCPU},
 		signal{float64(l.Jobs), d.Target.Jobs, ReasonJobs},
 	)

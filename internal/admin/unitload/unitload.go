@@ -51,7 +51,7 @@ func signalOf(g *grid.Grid, loads *dispatch.Loads, unit string) Signal {
 		Load: autoscale.Load{
 			Running: l.Running, Waiting: l.Waiting, Rejected: l.Rejected, Completed: l.Completed + l.JobRate + l.RoomRate, RoomRate: l.RoomRate,
 			Duration: l.Duration().Seconds(), CPU: l.CPU, Jobs: l.Jobs,
-			MethodLimit: string(l.MethodLimit), MethodAdvice: methodAdvice(l.MethodLimit),
+			MethodLimit: string(l.MethodLimit), MethodAdvice: methodAdvice(l.MethodLimit), Blocked: l.Blocked,
 		},
 		Members:   autoscale.MemberLoad{Count: len(loads.Members) + len(loads.Missing), Copies: engine.Router(g).State().Copies},
 		Instances: append([]dispatch.Instance{}, l.Instances...), Functions: l.Functions, Missing: loads.Missing,
@@ -80,7 +80,7 @@ func methodAdvice(limit dispatch.MethodLimit) string {
 		return because + "most calls wait for the same entries, and their leader runs them in turn; " +
 			"to carry more, shorten the method, or split such an entry into several"
 	case dispatch.LimitShort:
-		return because + "most runs take less time than passing them on would; to carry more, give the members more processors"
+		return because + "most runs compute for less time than passing them on and serving their reads would take; to carry more, give the members more processors"
 	case dispatch.LimitMember:
 		return because + "a member is fully used by receiving and committing calls; to carry more, give the members more processors"
 	}

@@ -69,6 +69,7 @@ type Hosted struct {
 	readySince time.Time
 	jobs       trend
 	rooms      trend
+	calling    trend
 	streams    int // open ones
 	detached   int // handlers of streams that run without a slot
 }
@@ -200,8 +201,9 @@ func (h *Hosted) instance() Instance {
 	if in.Program = d.identity.Program; h.spec.Functions != nil {
 		in.Functions = h.spec.Functions()
 	}
+	in.Calling = min(h.calling.rate(now, in.MethodWait.Seconds(), window), in.Running)
 	if h.spec.Methods != nil && !in.Worker {
-		in.MethodRates = h.spec.Methods.rates(now, in.Rates)
+		in.MethodRates = h.spec.Methods.rates(now, in.Running-in.Calling)
 	}
 	in.JobRate = h.jobs.rate(now, float64(in.Jobs.Completed), window)
 	in.RoomRate = h.rooms.rate(now, float64(in.RoomAnswers), window)

@@ -35,6 +35,8 @@ type Load struct {
 	RoomRate float64 `json:"room_rate,omitempty"`
 	// MethodLimit is empty unless the unit's methods may run on workers, and more of those would not help.
 	MethodLimit MethodLimit `json:"method_limit,omitempty"`
+	// Blocked is the part of Running that waits for methods which more workers would not speed up.
+	Blocked float64 `json:"blocked,omitempty"`
 	// Functions sums those of the instances, by kind and name.
 	Functions []Function `json:"functions,omitempty"`
 }
@@ -93,6 +95,8 @@ type Instance struct {
 	JobSpaces []string `json:"job_spaces,omitempty"`
 	// RoomRate is Totals.RoomAnswers per second.
 	RoomRate float64 `json:"room_rate,omitempty"`
+	// Calling is the part of Running that waits for methods: Totals.MethodWait per second.
+	Calling float64 `json:"calling,omitempty"`
 	// MethodRates is nil unless the instance is a member, and the unit's methods may run on workers.
 	MethodRates *MethodRates `json:"method_rates,omitempty"`
 	Totals
@@ -108,6 +112,8 @@ type Totals struct {
 	Methods Counts `json:"methods"`
 	// RoomAnswers are the requests that waiting rooms have answered in place of their routes.
 	RoomAnswers uint64 `json:"room_answers,omitempty"`
+	// MethodWait is how long services and routes have waited for calls of methods.
+	MethodWait time.Duration `json:"-"`
 }
 
 // Counts are runs by outcome. Each run is in one of them.
@@ -250,6 +256,7 @@ func sum(reports []memberReport) Loads {
 	}
 	for name, load := range all.Units {
 		load.Functions, load.MethodLimit = takeFunctions(load.Instances), methodLimit(load.Instances)
+		load.Blocked = blockedCalls(load.MethodLimit, load.Instances)
 		var spaces []string
 		for _, in := range load.Instances {
 			load.CPU, load.Jobs, load.JobRate = load.CPU+in.scalableCPU(), load.Jobs+in.Claimed, load.JobRate+in.JobRate

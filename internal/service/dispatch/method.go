@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -205,13 +206,14 @@ type MethodRates struct {
 	Own float64 `json:"own"`
 }
 
-// rates returns the rates of a member whose other calls are as given. The caller holds Dispatcher.mu.
-func (ms *Methods) rates(now time.Duration, others Rates) *MethodRates {
+// rates returns the rates of a member. busy is the mean number of its calls that a worker could take, and that do not wait for
+// a method. The caller holds Dispatcher.mu.
+func (ms *Methods) rates(now time.Duration, busy float64) *MethodRates {
 	return &MethodRates{
 		Passed:    ms.trends.passed.rate(now, float64(ms.passed.Load()), window),
 		Contended: ms.trends.contended.rate(now, float64(ms.contended.Load()), window),
 		Short:     ms.trends.short.rate(now, float64(ms.short.Load()), window),
-		Own:       math.Min(others.Running/float64(runtime.GOMAXPROCS(0)), 1),
+		Own:       math.Min(busy/float64(runtime.GOMAXPROCS(0)), 1),
 	}
 }
 
@@ -255,4 +257,17 @@ func methodLimit(instances []Instance) MethodLimit {
 		return LimitMember
 	}
 	return ""
+}
+
+// blockedCalls returns the mean number of calls that wait for methods under a limit. On a worker they would wait just as
+// long. While no member is fully used, short methods limit nothing yet, and more slots would carry more calls.
+func blockedCalls(limit MethodLimit, instances []Instance) (calls float64) {
+	full := slices.ContainsFunc(instances, func(in Instance) bool { return !in.Worker && in.CPU >= saturated })
+	if limit == "" || limit == LimitShort && !full {
+		return 0
+	}
+	for i := range instances {
+		calls += instances[i].Calling
+	}
+	return calls
 }

@@ -28,6 +28,13 @@ func TaskOf(ctx context.Context) *Task {
 	return t
 }
 
+// CountMethodWait records how long a run has waited for a call of a method. t may be nil.
+func (t *Task) CountMethodWait(d time.Duration) {
+	if t != nil {
+		t.methodWait.Add(int64(d))
+	}
+}
+
 // NotePartial records that a transaction of the task has searched a space whose rows are loaded on a miss. The
 // first time for each space is logged.
 func (t *Task) NotePartial(space string) {

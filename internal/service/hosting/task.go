@@ -64,6 +64,7 @@ type Task struct {
 	logged             [results]atomic.Pointer[time.Time]
 	took               meter.Histogram
 	running, abandoned atomic.Int64
+	methodWait         atomic.Int64 // a time.Duration
 
 	failures, notes requestLog
 

@@ -1,6 +1,10 @@
 package hosting
 
-import "github.com/spacegrid/spacegrid/internal/service/dispatch"
+import (
+	"time"
+
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+)
 
 // Totals adds up the runs of a unit's handlers and jobs, and the answers of its waiting rooms.
 func (h *Host) Totals(unit string) (all dispatch.Totals) {
@@ -13,6 +17,7 @@ func (h *Host) Totals(unit string) (all dispatch.Totals) {
 		switch t.kind {
 		case Service, Route:
 			t.addTo(&all.Calls)
+			all.MethodWait += time.Duration(t.methodWait.Load())
 		case Handler:
 			t.addTo(&all.Methods)
 		case Claim:
