@@ -23,6 +23,13 @@ const (
 	appPoolMax     = 1024
 )
 
+// The values of AppConfig.Entry.
+const (
+	entryAll     = "all"
+	entryMembers = "members"
+	entryWorkers = "workers"
+)
+
 // appSide is one way to run an application.
 type appSide struct {
 	name      string
@@ -53,6 +60,10 @@ type AppConfig struct {
 	Members, Workers int
 	// Partitions is that of the grid; 0: see grid.Config.
 	Partitions int
+	// Groups is the number of raft groups; 0: see grid.Config.
+	Groups int
+	// Entry names the processes over which the connections are spread evenly: all, members or workers. Default all.
+	Entry string
 	// Procs is GOMAXPROCS of each member and worker, and of the peer's HTTP server; default 1.
 	Procs int
 	// Pool is the number of a peer's connections to PostgreSQL; default 32.
@@ -73,6 +84,7 @@ type AppConfig struct {
 
 func (c AppConfig) withDefaults() (AppConfig, error) {
 	orDefault(&c.Members, 3)
+	orDefault(&c.Entry, entryAll)
 	orDefault(&c.Procs, 1)
 	orDefault(&c.Pool, appPool)
 	orDefault(&c.Scale, 1)
@@ -98,6 +110,12 @@ func (c AppConfig) validate() error {
 		return fmt.Errorf("bench: %d workers (give 0 to %d)", c.Workers, scaleWorkersMax)
 	case c.Partitions < 0:
 		return fmt.Errorf("bench: %d partitions (give 1 or more, or 0 for the default)", c.Partitions)
+	case c.Groups < 0:
+		return fmt.Errorf("bench: %d raft groups (give 1 or more, or 0 for the default)", c.Groups)
+	case !slices.Contains([]string{entryAll, entryMembers, entryWorkers}, c.Entry):
+		return fmt.Errorf("bench: unknown entry %q (give all, members or workers)", c.Entry)
+	case c.Entry == entryWorkers && c.Workers == 0:
+		return errors.New("bench: requests are to enter at workers, but there are none")
 	case c.Procs < 1:
 		return fmt.Errorf("bench: GOMAXPROCS of %d (give 1 or more)", c.Procs)
 	case c.Pool < 1 || c.Pool > appPoolMax:
@@ -156,6 +174,17 @@ func (c *AppConfig) cells() (cells []*appCell) {
 	return cells
 }
 
+// entries returns those of the addresses of the members and then the workers at which requests enter.
+func (c *AppConfig) entries(addrs []string) []string {
+	switch c.Entry {
+	case entryMembers:
+		return addrs[:c.Members]
+	case entryWorkers:
+		return addrs[c.Members:]
+	}
+	return addrs
+}
+
 // describe notes the setup in the report.
 func (c *AppConfig) describe(report *Report, cells []*appCell) {
 	loop := "closed loop"
@@ -169,12 +198,16 @@ func (c *AppConfig) describe(report *Report, cells []*appCell) {
 	}
 	if slices.Contains(c.Sides, thisBuild) {
 		report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", thisBuild, c.Members, c.Workers, c.Procs)
+		report.notef("app: requests enter evenly at %d of these processes (%s)", len(c.entries(make([]string, c.Members+c.Workers))), c.Entry)
 	}
 	if slices.ContainsFunc(c.Sides, func(side string) bool { return side != thisBuild }) {
 		report.notef("app: a peer is net/http with GOMAXPROCS=%d and a pool of %d connections, on 1 PostgreSQL server or on 3 with quorum commit", c.Procs, c.Pool)
 	}
 	if c.Partitions > 0 {
 		report.notef("app: the number of partitions is set to %d", c.Partitions)
+	}
+	if c.Groups > 0 {
+		report.notef("app: the number of raft groups is set to %d", c.Groups)
 	}
 	if c.ProfileDir != "" {
 		report.notef("app: the processor times include profiling; the profiles are in %s", c.ProfileDir)

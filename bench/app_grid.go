@@ -29,16 +29,18 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	free, err := ports.Free(ctx, g.cfg.Members+g.cfg.Workers)
+	processes := g.cfg.Members + g.cfg.Workers
+	free, err := ports.Free(ctx, processes+g.cfg.Workers)
 	if err != nil {
 		return nil, err
 	}
+	routes, workersHTTP := free[:processes], free[processes:]
 	var peers []string
 	for i, plan := range plans {
 		peers = append(peers, plan.Listen)
 		_, err := g.launch(plan.Name, roleMember, plan.HTTP, func(dir string) []string {
-			plan.Dir = filepath.Join(dir, "data")
-			return append(ServeArgs(plan)[1:], "--app", free[i], "--database", "env:DATABASE_URL", fmt.Sprint("--partitions=", g.cfg.Partitions))
+			plan.Dir, plan.Groups = filepath.Join(dir, "data"), g.cfg.Groups
+			return append(ServeArgs(plan)[1:], "--app", routes[i], "--database", "env:DATABASE_URL", fmt.Sprint("--partitions=", g.cfg.Partitions))
 		})
 		if err != nil {
 			return nil, err
@@ -53,26 +55,34 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	for i, p := range g.processes {
-		routes := &saleProcess{process: p.process, http: free[i]}
-		if err := p.await(ctx, func(ctx context.Context) error { return routes.get(ctx, "/readyz", io.Discard) }); err != nil {
+		if err := p.awaitRoutes(ctx, routes[i]); err != nil {
 			return nil, err
 		}
 	}
 	// A worker attaches to the member with the fewest. Workers that start together would choose at random.
-	for i, addr := range free[g.cfg.Members:] {
-		if err := g.startWorker(ctx, fmt.Sprintf("worker-%d", i+1), addr, peers); err != nil {
+	for i, addr := range workersHTTP {
+		if err := g.startWorker(ctx, fmt.Sprintf("worker-%d", i+1), addr, routes[g.cfg.Members+i], peers); err != nil {
 			return nil, err
 		}
 	}
-	return free[:g.cfg.Members], nil
+	return g.cfg.entries(routes), nil
 }
 
-func (g *appGrid) startWorker(ctx context.Context, name, httpAddr string, members []string) error {
-	p, err := g.launch(name, roleWorker, httpAddr, func(string) []string { return workerArgs(name, httpAddr, members) })
+func (g *appGrid) startWorker(ctx context.Context, name, httpAddr, routes string, members []string) error {
+	p, err := g.launch(name, roleWorker, httpAddr, func(string) []string { return append(workerArgs(name, httpAddr, members), "--app", routes) })
 	if err != nil {
 		return err
 	}
-	return p.awaitListed(ctx, g.client, g.unit)
+	if err := p.awaitListed(ctx, g.client, g.unit); err != nil {
+		return err
+	}
+	return p.awaitRoutes(ctx, routes)
+}
+
+// awaitRoutes waits until the process serves the application's routes at addr.
+func (p *saleProcess) awaitRoutes(ctx context.Context, addr string) error {
+	routes := &saleProcess{process: p.process, http: addr}
+	return p.await(ctx, func(ctx context.Context) error { return routes.get(ctx, "/readyz", io.Discard) })
 }
 
 func (g *appGrid) launch(name, role, httpAddr string, flags func(dir string) []string) (*saleProcess, error) {

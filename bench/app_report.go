@@ -25,6 +25,9 @@ type AppResult struct {
 	PerSecond   Spread `json:"per_second"`
 	ServersCPU  Spread `json:"servers_cpu_us"`
 	DatabaseCPU Spread `json:"database_cpu_us"`
+	// Capacity is one second divided by the time of the busiest member or worker, which models a core for each process. For a
+	// peer it is that of the HTTP server or of the busiest PostgreSQL server.
+	Capacity Spread `json:"capacity_per_second"`
 }
 
 // AppRun is one run of an application.
@@ -50,6 +53,21 @@ type AppRun struct {
 func (r *AppRun) rate() float64        { return r.PerSecond }
 func (r *AppRun) serversCPU() float64  { return r.cpu(roleLeader, roleMember, roleWorker, roleServer) }
 func (r *AppRun) databaseCPU() float64 { return r.cpu(roleDatabase) }
+
+// capacity leaves out the database behind a grid, for which no request waits.
+func (r *AppRun) capacity() float64 {
+	roles := []string{roleLeader, roleMember, roleWorker}
+	if r.cpu(roleServer) > 0 {
+		roles = []string{roleServer, roleDatabase}
+	}
+	var busiest float64
+	for _, p := range r.Processes {
+		if slices.Contains(roles, p.Role) {
+			busiest = max(busiest, p.CPU)
+		}
+	}
+	return quotient(1e6, busiest)
+}
 
 func (r *AppRun) cpu(roles ...string) (sum float64) {
 	for _, p := range r.Processes {
@@ -77,6 +95,7 @@ func (r *Report) addApps(cells []*appCell) {
 		r.Apps = append(r.Apps, AppResult{
 			Workload: c.workload.Name, Side: c.side.name, Runs: c.runs,
 			PerSecond: c.spread((*AppRun).rate), ServersCPU: c.spread((*AppRun).serversCPU), DatabaseCPU: c.spread((*AppRun).databaseCPU),
+			Capacity: c.spread((*AppRun).capacity),
 		})
 		for _, other := range cells {
 			against := c.workload.Name
@@ -116,15 +135,17 @@ func (a *AppResult) medianRun() *AppRun {
 
 func writeApps(b *strings.Builder, results []AppResult, ratios []AppRatio) {
 	t := tabwriter.NewWriter(b, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "workload\tside\trequests/s\tlow\thigh\tservers µs\tdatabase µs\tp50 ms\tp99 ms\trefused\tretries\tdrain s\tothers\t")
+	fmt.Fprintln(t, "workload\tside\trequests/s\tlow\thigh\tcapacity/s\tservers µs\tdatabase µs\tp50 ms\tp99 ms\trefused\tretries\tdrain s\tothers\t")
 	for i := range results {
 		a, r := &results[i], results[i].medianRun()
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%.1f\t%.0f%%\t%d\t%.2f\t%.2f\t\n", a.Workload, a.Side,
-			grouped(a.PerSecond.Median), grouped(a.PerSecond.Low), grouped(a.PerSecond.High), microText(a.ServersCPU.Median), microText(a.DatabaseCPU.Median),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%.1f\t%.0f%%\t%d\t%.2f\t%.2f\t\n", a.Workload, a.Side,
+			grouped(a.PerSecond.Median), grouped(a.PerSecond.Low), grouped(a.PerSecond.High), grouped(a.Capacity.Median),
+			microText(a.ServersCPU.Median), microText(a.DatabaseCPU.Median),
 			r.Latency.P50/1e3, r.Latency.P99/1e3, 100*float64(r.Refused)/float64(r.Requests), r.Retries, r.DrainSeconds, r.OthersCores)
 	}
 	_ = t.Flush() // into memory
 	fmt.Fprintln(b, "µs: processor time per request; rates and times include the drain; others: cores that foreign programs kept busy meanwhile")
+	fmt.Fprintln(b, "capacity: one second divided by the time of the busiest process, without the load and the database behind a grid")
 	for i := range results {
 		a := &results[i]
 		var words []string

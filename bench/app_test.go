@@ -41,6 +41,9 @@ func TestAppRefusesSettings(t *testing.T) {
 		"16 members":              {Members: 16},
 		"-1 workers":              {Workers: -1},
 		"-1 partitions":           {Partitions: -1},
+		"-1 raft groups":          {Groups: -1},
+		`unknown entry "leader"`:  {Entry: "leader"},
+		"there are none":          {Entry: "workers"},
 		"GOMAXPROCS of -1":        {Procs: -1},
 		"a pool of 1025":          {Pool: 1025},
 		"a scale of -1":           {Scale: -1},
@@ -76,6 +79,10 @@ func TestAppRatios(t *testing.T) {
 	if len(report.Apps) != 3 || len(report.AppRatios) != 2 || report.Apps[0].PerSecond != (Spread{200, 100, 300}) || report.Apps[0].ServersCPU.Median != 50 {
 		t.Errorf("%+v", report)
 	}
+	peer := AppRun{Processes: []ProcessCost{{Role: roleServer, CPU: 50}, {Role: roleDatabase, CPU: 125}, {Role: roleCaller, CPU: 200}}}
+	if ours, theirs := report.Apps[0].Capacity.Median, peer.capacity(); ours != 1e6/30 || theirs != 8000 {
+		t.Errorf("the grid's capacity is %v, and a peer's %v", ours, theirs)
+	}
 	for _, want := range []string{
 		"hold at spacegrid: a (leader) 30.0 µs, b 20.0 µs",
 		"hold at spacegrid ÷ hold at function-3: rate 0.30 × (0.10 to 0.50), time of the database 0.50 ×",
@@ -83,6 +90,16 @@ func TestAppRatios(t *testing.T) {
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, &text)
+		}
+	}
+}
+
+// Requests enter at every member and worker, unless only one kind is named.
+func TestAppEntries(t *testing.T) {
+	for entry, want := range map[string]string{"": "m1 m2 m3 w1 w2", "members": "m1 m2 m3", "workers": "w1 w2"} {
+		cfg, err := AppConfig{Program: "absent", Workers: 2, Entry: entry}.withDefaults()
+		if got := strings.Join(cfg.entries(strings.Fields("m1 m2 m3 w1 w2")), " "); got != want || err != nil {
+			t.Errorf("with the entry %q they enter at %s: %v", entry, got, err)
 		}
 	}
 }

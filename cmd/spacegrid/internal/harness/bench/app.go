@@ -25,7 +25,8 @@ func appCommand(a *cli.App) *cobra.Command {
 sale, a shop, and a workload derived from TPC-C. Each runs on a grid, and on net/http and
 pgx with stored functions or ordinary statements, on one server or on three with quorum
 commit. A run counts once its background work has drained and its tables are right. The
-report has the processor time of every process. It needs Linux and PostgreSQL.`,
+report has the processor time of every process, and the capacity: one second divided by
+the time of the busiest one. It needs Linux and PostgreSQL.`,
 		Example: `  spacegrid bench app --workloads hold --sides spacegrid,function-3 --runs 3
   spacegrid bench app --workloads hold --sides spacegrid,function-1 --rate 1000
   spacegrid bench app --workloads shop --sides spacegrid --profile profiles`,
@@ -49,6 +50,8 @@ report has the processor time of every process. It needs Linux and PostgreSQL.`,
 	p.IntVar(&cfg.Runs, "runs", 1, "how often each workload is measured on each side, in turns; the report has the medians")
 	p.IntVar(&cfg.Members, "members", 3, "durable members")
 	p.IntVar(&cfg.Workers, "workers", 0, "workers")
+	p.StringVar(&cfg.Entry, "entry", "all", "processes over which the connections are spread evenly: all, members or workers")
+	p.IntVar(&cfg.Groups, "groups", 0, "raft groups (default: as for spacegrid serve)")
 	p.IntVar(&cfg.Partitions, "partitions", 0, "partitions (default: as for spacegrid serve)")
 	p.IntVar(&cfg.Procs, "gomaxprocs", 1, "GOMAXPROCS of each member and worker, and of a peer's HTTP server")
 	p.IntVar(&cfg.Pool, "pool", 32, "connections of a peer to PostgreSQL")
