@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/cli"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -32,6 +33,8 @@ const (
 	foundGrave   = "grave"
 )
 
+func (f finding) isGrave() bool { return f.Result == foundGrave }
+
 func (a *app) doctorCommand() *cobra.Command {
 	var dir string
 	var portBase int
@@ -41,7 +44,8 @@ func (a *app) doctorCommand() *cobra.Command {
 		Long: `Doctor lists the grid's alarms with advice for each, and checks that the addresses the
 members advertise to clients are reachable from here. It says whether the number of raft
 groups suits the members, how much of the data each holds, and what another would add.
-It also works before the cluster has formed.
+With several groups, it names the methods whose commits span them, and the spaces that
+cause it. It also works before the cluster has formed.
 
 With --dir or --port-base it checks this machine instead and needs no member: the
 directory's free space and fsync time, the open file limit, and whether the ports are
@@ -66,6 +70,9 @@ The exit status is 1 if any finding is grave, and 6 if no member responds.`,
 			if v.Formed {
 				found = append(found, checkGroups(v), checkData(v), checkGrowth(v))
 			}
+			if v.Level >= int(space.LevelGroups) && sizeOf(v).Groups > 1 && !slices.ContainsFunc(found, finding.isGrave) {
+				found = append(found, a.inquireSpans(c.Context())...)
+			}
 			return a.diagnose(v, found)
 		},
 	}
@@ -85,7 +92,7 @@ func (a *app) diagnose(v *overview.View, found []finding) error {
 	if a.Flags.Output == cli.OutputTable {
 		writeAlarms(a.Out, v)
 	}
-	if slices.ContainsFunc(found, func(f finding) bool { return f.Result == foundGrave }) {
+	if slices.ContainsFunc(found, finding.isGrave) {
 		return cli.Exit(cli.ExitError)
 	}
 	return nil

@@ -1,9 +1,14 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spacegrid/spacegrid/internal/admin/unitload"
+	"github.com/spacegrid/spacegrid/internal/service/dispatch"
+	"github.com/spacegrid/spacegrid/internal/status/cost"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
 )
 
@@ -63,5 +68,38 @@ func TestDoctorSaysWhoHoldsData(t *testing.T) {
 	}
 	if got, want := checkData(v).Says, "c holds all data; b, d each hold 50% of the data; a holds no data"; got != want {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// Doctor names the functions whose commits often span groups, the worst first, and each with its spaces.
+func TestDoctorNamesCommitsAcrossGroups(t *testing.T) {
+	unit := func(spans ...cost.Spans) (s unitload.Signal) {
+		for i, x := range spans {
+			s.Functions = append(s.Functions, dispatch.Function{Kind: "handler", Name: fmt.Sprint("m", i), Spans: x})
+		}
+		return s
+	}
+	rare, few := cost.Spans{Runs: 100, Across: 5, Spaces: map[string]uint64{"log": 5}}, cost.Spans{Runs: 2, Across: 2}
+	half := cost.Spans{Runs: 100, Across: 50, Spaces: map[string]uint64{"orders": 50}}
+	all := cost.Spans{Runs: 200, Across: 200, Spaces: map[string]uint64{"customers": 100, "seats": 200}}
+	for _, x := range []struct {
+		unit unitload.Signal
+		want []finding
+	}{
+		{unit(few), nil},
+		{unit(rare, few), []finding{{spanCheck, foundOK, "those of the units' functions mostly stay in one group"}}},
+		{unit(rare, half, all), []finding{
+			{spanCheck, foundWarning, "handler m2 of unit sale spans groups in 100% of its runs, because of seats (100%), customers (50%)"},
+			{spanCheck, foundWarning, "handler m1 of unit sale spans groups in 50% of its runs, because of orders (50%)"},
+			{spanCheck, foundWarning, spanAdvice},
+		}},
+	} {
+		if got := checkSpans(map[string]unitload.Signal{"sale": x.unit}); !slices.Equal(got, x.want) {
+			t.Errorf("%v, want %v", got, x.want)
+		}
+	}
+	many := checkSpans(map[string]unitload.Signal{"sale": unit(slices.Repeat([]cost.Spans{half}, maxSpanFindings+2)...)})
+	if len(many) != maxSpanFindings+1 || !strings.HasPrefix(many[maxSpanFindings].Says, "so do those of 2 more") {
+		t.Errorf("%v", many)
 	}
 }

@@ -36,6 +36,8 @@ type Function struct {
 	Cost    cost.Totals   `json:"cost,omitzero"`
 	PerCall *cost.PerCall `json:"per_call,omitempty"`
 	Scans   []cost.Scan   `json:"scans,omitempty"`
+	// Spans is zero unless the grid has had several groups.
+	Spans cost.Spans `json:"spans,omitzero"`
 }
 
 // Failure is one error of a function.
@@ -75,6 +77,7 @@ func takeFunctions(instances []Instance) (sums []Function) {
 			s.Running, s.Runs, s.Errors, s.Refused, s.Undone = s.Running+f.Running, s.Runs+f.Runs, s.Errors+f.Errors, s.Refused+f.Refused, s.Undone+f.Undone
 			s.Rate, s.ErrorRate, s.Times = s.Rate+f.Rate, s.ErrorRate+f.ErrorRate, s.Times.Plus(f.Times)
 			s.Cost = s.Cost.Plus(f.Cost)
+			s.Spans.Add(f.Spans)
 			if e := f.LastError; e != nil && (s.LastError == nil || e.At.After(s.LastError.At)) {
 				s.LastError = &Failure{Error: e.Error, Request: e.Request, Instance: instances[i].Name, At: e.At}
 			}

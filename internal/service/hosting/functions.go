@@ -65,6 +65,6 @@ func (t *Task) function() dispatch.Function {
 		Kind: string(t.kind), Name: t.name, Running: t.running.Load(),
 		Runs: now.times.Count(), Errors: now.errors, Refused: t.runs[Refused].Load(), Undone: t.runs[Undone].Load(),
 		Rate: float64(times.Count()) / seconds, ErrorRate: float64(now.errors-start.errors) / seconds, Times: times,
-		LastError: t.lastError.Load(), Partial: t.recentPartial(), Cost: t.Cost.Read(), Scans: t.Cost.Scans(),
+		LastError: t.lastError.Load(), Partial: t.recentPartial(), Cost: t.Cost.Read(), Scans: t.Cost.Scans(), Spans: t.Cost.Spans(),
 	}
 }

@@ -20,6 +20,7 @@ type Meter struct {
 	runs, nanos, reads, writes, partitions atomic.Uint64
 	attempts, conflicts                    atomic.Uint64
 	scans                                  scanTable
+	spans                                  spanTable
 }
 
 // CountRun counts a run that has reached its end.
