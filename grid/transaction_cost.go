@@ -50,6 +50,7 @@ func (tx *Tx) countRun(took time.Duration, err error) {
 		}
 	}
 	tx.cost.meter.CountRun(run)
+	tx.sampleSpan()
 }
 
 // countAttempt counts a run that this process is to commit, unless the call must begin again on another route.
