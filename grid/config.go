@@ -64,9 +64,9 @@ type Config struct {
 	Copies int
 	// Groups is the number of raft groups that the partitions are divided among, from 1 to 8, fixed
 	// when the grid is formed. A group has at most Copies members, and a transaction within one commits in
-	// one round. By default a new grid has one group for each whole set of Copies members, and at least
-	// one. The other members hold no data until one is lost or needs half of its MaxMemory.
-	// [cluster.GroupsPreferOne] and [cluster.GroupsAuto] give a new grid another policy.
+	// one round. By default a new grid has one group, and the other members hold no data until one is
+	// lost or needs half of its MaxMemory.
+	// [cluster.GroupsFewest], [cluster.GroupsPreferOne] and [cluster.GroupsAuto] give a new grid another policy.
 	Groups int
 	// Together keeps all keys of [DefaultSpace] in one partition: see space.Definition. It applies only when a
 	// new grid is formed, so give it to all founding members.

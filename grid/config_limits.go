@@ -11,7 +11,7 @@ import (
 // checkLimits rejects settings with which a cluster would never form.
 func (c *Config) checkLimits() error {
 	groups := c.Groups
-	if groups == cluster.GroupsPreferOne || groups == cluster.GroupsAuto {
+	if groups == cluster.GroupsFewest || groups == cluster.GroupsPreferOne || groups == cluster.GroupsAuto {
 		groups = 0
 	}
 	for _, x := range []struct {

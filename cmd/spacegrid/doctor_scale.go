@@ -33,6 +33,10 @@ func checkGroups(v *overview.View) finding {
 	groups, holdAll := size.Groups, size.Members <= v.Copies
 	f := finding{"groups", foundOK, strconv.Itoa(groups)}
 	switch preferOne := v.GroupPolicy == scale.PreferOne; {
+	case v.GroupPolicy == scale.Memory && groups == 1:
+		f.Says += ", until a member needs half of its memory; spacegrid scale status says what more would give"
+	case v.GroupPolicy == scale.Memory:
+		f.Says += ", to spread the data; they merge when every member would need less than a third of its memory"
 	case v.GroupPolicy == scale.Fewest && groups > size.Fewest():
 		f.Says += ", to spread the data; they merge when every member would need less than a third of its memory, and lost ones are removed: spacegrid scale status"
 	case v.GroupPolicy == scale.Fewest && groups > 1 && size.Zoned && slices.Contains(slices.Collect(maps.Values(partitionsHeld(v))), int64(size.Partitions)):
@@ -45,7 +49,7 @@ func checkGroups(v *overview.View) finding {
 		f.Result = foundWarning
 		f.Says += ", though every member holds all data; with one, a transaction takes one raft round instead of two-phase commit: " + fewerGroups(v)
 	case preferOne && v.Level >= int(space.LevelGroups):
-		f.Says += "; " + scale.SplitWarning(v.Copies, holdAll) + "; to keep as few as spread the data: " + scale.ChooseFewest
+		f.Says += "; " + scale.SplitWarning(v.Copies, holdAll) + "; to keep fewer: " + fewerGroups(v)
 	case preferOne:
 		f.Says += "; " + scale.SplitWarning(v.Copies, holdAll)
 	}
@@ -62,8 +66,10 @@ func fewerGroups(v *overview.View) string {
 		return "after spacegrid upgrade finish, " + preferOne
 	case v.Level < int(space.LevelGroups):
 		return preferOne
+	case v.Level < int(space.LevelIndexChecks):
+		return scale.ChooseFewest
 	}
-	return scale.ChooseFewest
+	return scale.ChooseMemory
 }
 
 // partitionsHeld returns how many partitions each member has a complete replica of. A learner is still receiving its copy.

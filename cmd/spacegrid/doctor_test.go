@@ -38,6 +38,9 @@ func TestDoctorRatesGroups(t *testing.T) {
 		"spread":        {20, 4, 4, "fewest", foundOK, "less than a third of its memory"},
 		"not told":      {20, 4, 4, "prefer-one", foundOK, "spacegrid scale set --groups fewest"},
 		"told auto":     {20, 3, 3, "auto", foundWarning, "commit: spacegrid scale set --groups fewest"},
+		"memory":        {25, 9, 1, "memory", foundOK, "1, until a member needs half of its memory"},
+		"short of it":   {25, 9, 2, "memory", foundOK, "less than a third of its memory"},
+		"auto at 25":    {25, 3, 3, "auto", foundWarning, "commit: spacegrid scale set --groups memory"},
 		"kept together": {13, 4, 1, "1", foundOK, "1"},
 	} {
 		v := &overview.View{

@@ -237,7 +237,7 @@ func (a *app) scaleSetCommand() *cobra.Command {
 		},
 	}
 	p := c.Flags()
-	p.StringVar(&s.Groups, "groups", "", "number of raft groups; fewest for as few as spread the data; auto for one per member; or prefer-one for one group until there are more members than copies")
+	p.StringVar(&s.Groups, "groups", "", "number of raft groups; memory for one until a member needs half of its memory; fewest for at least one per set of as many members as copies; auto for one per member; or prefer-one for one group until there are more members than copies")
 	p.StringVar(&s.Moves, "moves", "", "auto, or manual: groups and partitions move only when you move them")
 	p.StringVar(&s.LostAfter, "lost-after", "", "how long a member may be away before its replicas are rebuilt, or never")
 	p.StringVar(&s.GrowAfter, "grow-after", "", "how long to wait after the cluster grows before adding groups")

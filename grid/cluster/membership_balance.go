@@ -93,7 +93,7 @@ func (sp *groupBalancer) noteWanted(s *State, now time.Time) {
 	}
 	policy := groupsSetting(s)
 	if sp.policy != "" && sp.policy != policy {
-		sp.planner.told = policy == scale.Fewest
+		sp.planner.told = control.KeepsFewestGroups(s)
 		if policy == scale.PreferOne && sp.want == 1 {
 			sp.steady = time.Time{}
 		}

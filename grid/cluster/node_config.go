@@ -14,9 +14,10 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/budget"
 )
 
-// Values of NodeConfig.Groups that choose the policy of a new cluster instead of a fixed number.
+// Values of NodeConfig.Groups that choose the policy of a new cluster instead of a fixed number. With 0, it has one group
+// until a member needs half of its memory.
 const (
-	GroupsFewest    = control.GroupsFewest    // one group for each whole set of Copies members; the default
+	GroupsFewest    = control.GroupsFewest    // one group for each whole set of Copies members
 	GroupsPreferOne = control.GroupsPreferOne // see SetScale.PreferOneGroup
 	GroupsAuto      = control.GroupsAuto      // one group per member
 )

@@ -23,5 +23,8 @@ func (privateAPI) IsDeclared(r *Reader) bool { return control.IsDeclared(r) }
 // SchemaOf is [control.SchemaOf], for packages outside grid.
 func (privateAPI) SchemaOf(c *AlterSpace) *control.SchemaChange { return control.SchemaOf(c) }
 
+// WithGroupsForMemory is [control.WithGroupsForMemory], for packages outside grid.
+func (privateAPI) WithGroupsForMemory(c *SetScale) *SetScale { return control.WithGroupsForMemory(c) }
+
 // WithFewestGroups is [control.WithFewestGroups], for packages outside grid.
 func (privateAPI) WithFewestGroups(c *SetScale) *SetScale { return control.WithFewestGroups(c) }

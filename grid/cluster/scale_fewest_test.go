@@ -26,11 +26,16 @@ type memoryRig struct {
 	written int
 }
 
-// inMemoryRig runs a test with so many members under the default policy, in the given zones.
+// inMemoryRig runs a test with so many members under the policy fewest, in the given zones.
 func inMemoryRig(t *testing.T, members int, zones string, test func(*testing.T, *memoryRig)) {
 	t.Helper()
+	inMemoryRigOf(t, GroupsFewest, members, zones, test)
+}
+
+func inMemoryRigOf(t *testing.T, policy, members int, zones string, test func(*testing.T, *memoryRig)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		g := &memoryRig{rig: newRig(t, members, NodeConfig{Groups: defaultGroups, Partitions: 20, MaxMemory: rigMemory, Dir: "data"})}
+		g := &memoryRig{rig: newRig(t, members, NodeConfig{Groups: policy, Partitions: 20, MaxMemory: rigMemory, Dir: "data"})}
 		g.stores = map[string]*memoryStore{}
 		for i := range members {
 			if zones != "" {
@@ -251,5 +256,27 @@ func TestAGridIsToldToKeepTheFewestGroups(t *testing.T) {
 		g.settledWith(scale.Auto, 4)
 		g.order(control.WithFewestGroups(&SetScale{}))
 		g.settledWith(scale.Fewest, 1)
+	})
+}
+
+// A new grid of six members has one group until its memory calls for two, and one again once the data has gone.
+func TestANewGridSplitsOnlyForMemory(t *testing.T) {
+	inMemoryRigOf(t, defaultGroups, 6, "", func(t *testing.T, g *memoryRig) {
+		g.fill(40, 0)
+		time.Sleep(10 * time.Second)
+		g.settledWith(scale.Memory, 1)
+		g.holds(100, 100, 100, 0, 0, 0)
+		g.fill(60, 0)
+		g.settledWith(scale.Memory, 2)
+		g.holds(50, 50, 50, 50, 50, 50)
+		g.has("f")
+
+		r := g.nodes["a"].Router()
+		for ; g.written > 4; g.written-- {
+			key := ballastKey(r, g.written-1)
+			one(t, r, key, space.Op{Code: space.OpTake, Space: defaultSpace(t, r), Key: []byte(key)})
+		}
+		g.settledWith(scale.Memory, 1)
+		g.has("f")
 	})
 }

@@ -102,12 +102,14 @@ func TestAnUpgradedGridMergesItsGroupsWhenTold(t *testing.T) {
 
 // A cold start keeps the policy for groups, and the entries.
 func TestColdStartKeepsThePolicyForGroups(t *testing.T) {
-	for policy, groups := range map[string]int{scale.Fewest: 1, scale.PreferOne: 1, scale.Auto: 3} {
+	for policy, groups := range map[string]int{scale.Memory: 1, scale.Fewest: 1, scale.PreferOne: 1, scale.Auto: 3} {
 		t.Run(policy, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := startWithStores(t, NodeConfig{Groups: defaultGroups, Partitions: 3})
-				g.settledWith(scale.Fewest, 1)
+				g.settledWith(scale.Memory, 1)
 				switch policy {
+				case scale.Fewest:
+					g.order(control.WithFewestGroups(&SetScale{}))
 				case scale.Auto:
 					g.order(&SetScale{Groups: -1})
 				case scale.PreferOne:

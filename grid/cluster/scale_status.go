@@ -96,6 +96,8 @@ func (r *scaleReport) settings() scale.Settings {
 // groupsSetting returns the policy for the number of groups, as scale set takes it.
 func groupsSetting(s *State) string {
 	switch {
+	case control.SplitsOnlyForMemory(s):
+		return scale.Memory
 	case control.KeepsFewestGroups(s):
 		return scale.Fewest
 	case control.PrefersOneGroup(s):
@@ -294,7 +296,11 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 	want, byMemory := pending, pending != want
 	moves := control.Balance(r.s, want, weights)
 	if want == have && control.KeepsFewestGroups(r.s) && have > r.size().Fewest() {
-		r.notef("the %d groups stay while a member would need a third of its memory with fewer, or a lost or drained member is not removed", have)
+		note := "the %d groups stay while a member would need a third of its memory with fewer"
+		if !control.SplitsOnlyForMemory(r.s) {
+			note += ", or a lost or drained member is not removed"
+		}
+		r.notef(note, have)
 	}
 	switch pace := r.x.Pace(); {
 	case r.s.Level < space.LevelManaged, want == have && !r.x.Uneven && !control.Pays(r.s, weights, moves):

@@ -149,7 +149,7 @@ func TestMisplacedEntriesStayInReach(t *testing.T) {
 
 // A partition that loses all its replicas begins empty, and above its old versions.
 func TestLostPartitionReusesNoVersion(t *testing.T) {
-	oneCopy := gridtest.WithConfig(func(c *grid.Config) { c.Copies = 1 })
+	oneCopy := gridtest.WithConfig(func(c *grid.Config) { c.Copies, c.Groups = 1, 3 })
 	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
 		client := c.Dial()
 		var ledger versionLedger

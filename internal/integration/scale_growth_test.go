@@ -20,6 +20,8 @@ func TestWhatTheNextMemberAdds(t *testing.T) {
 		{scale.Fewest, 5, 1, "the next member adds a group, and so capacity for writes and memory"},
 		{scale.Fewest, 4, 4, "takes over some of the data"},
 		{scale.Fewest, 26, 8, "until it replaces a lost member"},
+		{scale.Memory, 5, 1, "methods and ports; it holds no data until a member is lost or needs half of its memory"},
+		{scale.Memory, 4, 4, "takes over some of the data"},
 		{scale.PreferOne, 3, 1, "the next member adds a group"},
 		{"1", 5, 1, "until it replaces a lost member"},
 		{"2", 4, 2, "takes over some of the data"},

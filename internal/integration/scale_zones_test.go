@@ -79,6 +79,7 @@ func loseEachZone(t *testing.T, sizes []int) {
 		}
 	}, func(config *grid.Config) {
 		config.Security, config.Partitions = &grid.Security{Certs: certs, NewAuthority: true}, len(zoneOf)
+		config.Groups = cluster.GroupsFewest
 		if !*allSplits {
 			config.Groups = 1 // saves time; the control group is the one at risk
 		}

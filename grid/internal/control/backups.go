@@ -73,13 +73,15 @@ type storedSettings struct {
 
 	Fewest bool         `json:"fewest_groups,omitempty"`
 	Spread storedSpread `json:"spread,omitzero"`
+
+	MemoryOnly bool `json:"memory_groups,omitempty"`
 }
 
 // Settings returns what a cold start or a restore brings back beside spaces, sinks, readers and users, as
 // JSON. It is "" if all are zero, and below space.LevelOperations. Applications do not need it.
 func (s *State) Settings() string {
 	stored := storedSettings{Backups: s.backups, KeyEvents: s.keyEvents, Manual: s.scale.Manual, Pace: s.scale.pace, PreferOne: s.scale.preferOne}
-	stored.Fewest, stored.Spread = s.scale.fewest, s.spread()
+	stored.Fewest, stored.Spread, stored.MemoryOnly = s.scale.fewest, s.spread(), s.scale.memoryOnly
 	if s.Level < space.LevelOperations || stored == (storedSettings{}) {
 		return ""
 	}
@@ -89,7 +91,8 @@ func (s *State) Settings() string {
 // DefaultSettings returns the settings of a new grid, as opposed to a cold start, for WithSettings. groups
 // is its founder's setting: a fixed number, or a policy such as [GroupsFewest].
 func DefaultSettings(groups int) string {
-	return storedSettings{PreferOne: groups != GroupsAuto, Fewest: groups >= GroupsFewest}.text()
+	memoryOnly := groups >= GroupsForMemory
+	return storedSettings{PreferOne: groups != GroupsAuto, Fewest: memoryOnly || groups == GroupsFewest, MemoryOnly: memoryOnly}.text()
 }
 
 func (stored storedSettings) text() string {
@@ -114,6 +117,7 @@ func WithSettings(s *State, text string) (*State, error) {
 	next.backups, next.keyEvents, next.scale.Manual, next.scale.pace = stored.Backups, stored.KeyEvents, stored.Manual, stored.Pace
 	next.scale.preferOne = stored.PreferOne && s.Level >= space.LevelOnePhase
 	next.scale.fewest = stored.Fewest && s.Level >= space.LevelGroups
+	next.scale.memoryOnly = stored.MemoryOnly && next.scale.fewest && s.Level >= space.LevelIndexChecks
 	switch {
 	case KeepsFewestGroups(&next):
 		next.placeGroups(next.firstGroups(stored.Spread), len(s.Table), s.Groups[0].Durability)

@@ -38,7 +38,7 @@ type Form struct {
 	Version uint64
 	// Groups that carry the partitions, 1 to MaxGroups, until an operator says otherwise; 0: see
 	// [GroupsFor], and from then on as many as there are members. The member that forms a new
-	// cluster also applies [WithFewestGroups].
+	// cluster also applies [WithGroupsForMemory].
 	Groups int
 }
 

@@ -46,6 +46,8 @@ type Scale struct {
 	// the number of the last PlanGroups until it is carried out, and otherwise 0. From space.LevelGroups on.
 	fewest  bool
 	planned int
+	// memoryOnly is set only with fewest: see WithGroupsForMemory. From space.LevelIndexChecks on.
+	memoryOnly bool
 	// Manual leaves groups and partitions where they are, but for what an operator moves.
 	Manual bool
 	pace   Pace

@@ -40,16 +40,25 @@ type SetScale struct {
 	PreferOneGroup bool
 
 	fewestGroups bool // see WithFewestGroups
+	memoryOnly   bool // see WithGroupsForMemory; set only with fewestGroups
 }
 
 // WithFewestGroups returns c with the policy that keeps one group for each whole set of as many members as copies, and at
 // least one. The other members hold no data until one is lost, or needs half of its memory. Groups merge only if every
-// member stays below a third of its memory. New clusters start with it. It excludes Groups and PreferOneGroup, and needs
-// space.LevelGroups.
+// member stays below a third of its memory. It excludes Groups and PreferOneGroup, and needs space.LevelGroups.
 func WithFewestGroups(c *SetScale) *SetScale {
 	fewest := *c
-	fewest.fewestGroups = true
+	fewest.fewestGroups, fewest.memoryOnly = true, false
 	return &fewest
+}
+
+// WithGroupsForMemory is [WithFewestGroups] without the group for each set of members: only memory splits the data, because
+// transactions across groups cost more than most applications gain from further leaders. New clusters start with it. It needs
+// space.LevelIndexChecks.
+func WithGroupsForMemory(c *SetScale) *SetScale {
+	set := WithFewestGroups(c)
+	set.memoryOnly = true
+	return set
 }
 
 // MovePartition begins to move a partition to another group. It is refused with [CodeBusy]
@@ -149,6 +158,9 @@ func (c *SetScale) encode(e *codec.Encoder) {
 	if c.fewestGroups {
 		e.Bool(true)
 	}
+	if c.memoryOnly {
+		e.Bool(true)
+	}
 }
 
 func (c *MovePartition) encode(e *codec.Encoder) {
@@ -185,11 +197,13 @@ func decodeScaling(d *codec.Decoder, kind commandKind) Command {
 		return &DismissMember{Member: ReadMemberID(d), Incarnation: readNumber(d), Lost: d.Bool(), Leave: d.Bool(), CopiesMayShrink: d.Bool()}
 	case kindSetScale:
 		p := readPace(d)
-		return &SetScale{
+		c := &SetScale{
 			LostAfter: p.LostAfter, GrowAfter: p.GrowAfter, ShrinkAfter: p.ShrinkAfter, CopyRate: p.CopyRate,
 			Groups: int(d.Int()), Manual: codec.Optional(d, (*codec.Decoder).Bool), PreferOneGroup: d.More() && d.Bool(),
 			fewestGroups: d.More() && d.Bool(),
 		}
+		c.memoryOnly = c.fewestGroups && d.More() && d.Bool()
+		return c
 	case kindMovePartition:
 		return &MovePartition{Partition: readPartition(d), To: readGroupID(d)}
 	case kindCancelMove:

@@ -9,13 +9,18 @@ import (
 
 // Values of a member's setting for the number of groups that choose the policy of a new cluster.
 const (
-	GroupsFewest    = 0
+	GroupsForMemory = 0
 	GroupsPreferOne = -2
 	GroupsAuto      = -3
+	GroupsFewest    = -4
 )
 
-// fieldFewest is present in the state if Scale.fewest is set, and holds Scale.planned.
-const fieldFewest = 72
+const (
+	// fieldFewest is present in the state if Scale.fewest is set, and holds Scale.planned.
+	fieldFewest = 72
+	// fieldMemoryOnly is present if Scale.memoryOnly is set.
+	fieldMemoryOnly = 73
+)
 
 // PlanGroups records a result of [NextGroups], which depends on measurements that are not in the state. It
 // is refused unless the cluster is at Version, for which they were taken. From space.LevelGroups on.
@@ -48,13 +53,19 @@ func (c *PlanGroups) apply(d *draft) Reply {
 	return Reply{}
 }
 
-// allowsFewest refuses the policy and its command below their level.
+// allowsFewest refuses the policies and their command below their levels.
 func (s *State) allowsFewest(command Command) Reply {
-	set, _ := command.(*SetScale)
-	if s.Level >= space.LevelGroups || command.kind() != kindPlanGroups && (set == nil || !set.fewestGroups) {
+	policy, needed := "fewest", space.LevelGroups
+	switch set, _ := command.(*SetScale); {
+	case set != nil && set.memoryOnly:
+		policy, needed = "memory", space.LevelIndexChecks
+	case command.kind() != kindPlanGroups && (set == nil || !set.fewestGroups):
 		return Reply{}
 	}
-	reply := refuse(CodeLevel, "groups fewest needs level %d, and the grid is at %d", space.LevelGroups, s.Level)
+	if s.Level >= needed {
+		return Reply{}
+	}
+	reply := refuse(CodeLevel, "groups %s needs level %d, and the grid is at %d", policy, needed, s.Level)
 	reply.Version = s.Version
 	return reply
 }
@@ -62,6 +73,9 @@ func (s *State) allowsFewest(command Command) Reply {
 // KeepsFewestGroups reports whether the cluster has the policy of [WithFewestGroups]. It is false
 // while the number of groups is fixed.
 func KeepsFewestGroups(s *State) bool { return s.scale.Follow && s.scale.fewest }
+
+// SplitsOnlyForMemory reports whether the cluster has the policy of [WithGroupsForMemory], which implies [KeepsFewestGroups].
+func SplitsOnlyForMemory(s *State) bool { return KeepsFewestGroups(s) && s.scale.memoryOnly }
 
 // HasGroupPlan reports whether the groups are on their way to the number of a PlanGroups.
 func HasGroupPlan(s *State) bool { return s.scale.planned != 0 }
@@ -72,7 +86,15 @@ func (s *State) splitsForMemory() bool { return s.scale.planned >= len(s.Groups)
 // wantedFewest is WantedGroups under the policy. It follows the members upwards only: fewer groups take a
 // PlanGroups.
 func (s *State) wantedFewest() int {
-	return max(s.groupsWith(s.activeMembers(), 1), cmp.Or(s.scale.planned, len(s.Groups)))
+	return max(s.leastGroups(s.activeMembers()), cmp.Or(s.scale.planned, len(s.Groups)))
+}
+
+// leastGroups returns the number of groups that the policy gives so many members, however little data they have.
+func (s *State) leastGroups(members int) int {
+	if s.scale.memoryOnly {
+		return 1
+	}
+	return s.groupsWith(members, 1)
 }
 
 // groupsWith returns the most groups for which so many members need no more than so many replicas each.
@@ -83,7 +105,7 @@ func (s *State) groupsWith(members, replicas int) int {
 // mergeFloor returns the number below which groups do not merge. Lost and drained members count until
 // they are removed, because they are usually replaced or come back.
 func (s *State) mergeFloor() int {
-	return min(s.groupsWith(len(s.Members), 1), len(s.Groups))
+	return min(s.leastGroups(len(s.Members)), len(s.Groups))
 }
 
 func (s *State) activeMembers() (n int) {
@@ -132,6 +154,6 @@ func (s *State) firstGroups(before storedSpread) int {
 	case members < before.Members:
 		return GroupsFor(members, len(s.Table))
 	default:
-		return min(max(s.groupsWith(members, 1), before.Groups), MaxGroups, len(s.Table))
+		return min(max(s.leastGroups(members), before.Groups), MaxGroups, len(s.Table))
 	}
 }

@@ -14,7 +14,7 @@ const (
 	modelOverhead = modelLimit / 20
 )
 
-// memoryModel is a cluster under the policy fewest, which carries out its own plans. A member needs a fixed
+// memoryModel is a cluster under the policy fewest or memory, which carries out its own plans. A member needs a fixed
 // overhead, and cost bytes for each byte of data that it holds.
 type memoryModel struct {
 	scaled
@@ -26,7 +26,12 @@ type memoryModel struct {
 
 func newMemoryModel(t *testing.T, members, copies int) *memoryModel {
 	t.Helper()
-	m := &memoryModel{scaled: formedWith(t, space.LevelGroups, members, Form{Copies: copies}, DefaultSettings(GroupsFewest)), cost: 1, joined: members}
+	return newModelOf(t, GroupsFewest, space.LevelGroups, members, copies)
+}
+
+func newModelOf(t *testing.T, policy int, level space.Level, members, copies int) *memoryModel {
+	t.Helper()
+	m := &memoryModel{scaled: formedWith(t, level, members, Form{Copies: copies}, DefaultSettings(policy)), cost: 1, joined: members}
 	m.weights = make([]Weight, len(m.State().Table))
 	m.place()
 	return m
@@ -235,12 +240,15 @@ func TestWhenGroupsMerge(t *testing.T) {
 
 // Whatever happens to members and data, the number of groups comes to rest without turning back. A loss never lowers it,
 // a split relieves the fullest member, and a merge leaves every member below a third of its memory.
-func TestFewestGroupsNeverOscillate(t *testing.T) {
+func TestFewestGroupsNeverOscillate(t *testing.T) { checkNoOscillation(t, GroupsFewest) }
+
+func checkNoOscillation(t *testing.T, policy int) {
+	t.Helper()
 	splits, merges := 0, 0
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		copies, zones := []int{2, 3, 3, 5}[seed%4], 1+rng.IntN(4)
-		m := newMemoryModel(t, 1, copies)
+		m := newModelOf(t, policy, space.LevelIndexChecks, 1, copies)
 		m.cost = 1 + rng.Float64()
 		for step := range 30 {
 			s, lost := m.State(), false
@@ -266,7 +274,7 @@ func TestFewestGroupsNeverOscillate(t *testing.T) {
 			first, last := path[0], path[len(path)-1]
 			switch rising := slices.IsSorted(path); {
 			case !rising && !slices.IsSortedFunc(path, func(a, b int) int { return b - a }),
-				lost && last < min(len(s.Groups), len(s.Members)/copies),
+				lost && policy == GroupsFewest && last < min(len(s.Groups), len(s.Members)/copies),
 				last > first && (before < splitMark || m.fullest() >= before),
 				last < first && m.peak >= mergeMark:
 				t.Fatalf("seed %d, step %d: groups %v after %d; the fullest member from %.2f over %.2f to %.2f", seed, step, path, len(s.Groups), before, m.peak, m.fullest())

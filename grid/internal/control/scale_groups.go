@@ -26,6 +26,7 @@ func (c *SetScale) apply(d *draft) Reply {
 		x.Follow, x.Groups = false, c.Groups
 	case c.Groups < 0, c.PreferOneGroup, c.fewestGroups:
 		x.Follow, x.Groups, x.preferOne, x.fewest = true, 0, c.PreferOneGroup || c.fewestGroups, c.fewestGroups
+		x.memoryOnly = c.memoryOnly
 	}
 	if c.Manual != nil {
 		x.Manual = *c.Manual
@@ -35,7 +36,7 @@ func (c *SetScale) apply(d *draft) Reply {
 		ShrinkAfter: cmp.Or(c.ShrinkAfter, x.pace.ShrinkAfter), CopyRate: cmp.Or(c.CopyRate, x.pace.CopyRate),
 	}
 	d.changed = x.pace != old.pace || x.Follow != old.Follow || x.Groups != old.Groups || x.Manual != old.Manual ||
-		x.preferOne != old.preferOne || x.fewest != old.fewest
+		x.preferOne != old.preferOne || x.fewest != old.fewest || x.memoryOnly != old.memoryOnly
 	return Reply{}
 }
 

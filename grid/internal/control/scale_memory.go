@@ -37,9 +37,8 @@ func DependsOnMemory(s *State) bool {
 // NextGroups returns how many groups a cluster that [KeepsFewestGroups] should have. The caller waits until
 // the answer has lasted, and records it with [PlanGroups].
 //
-// It tries the numbers that give each member one replica, two, and so on up to one group per member. For
-// each it predicts the need of the fullest member, from the placement and the moves that would follow. So
-// it does not split if zones, one large partition or memory that is not data would keep that member full.
+// For each of groupCandidates it predicts the need of the fullest member, from the placement and the moves that would
+// follow. So it does not split if zones, one large partition or memory that is not data would keep that member full.
 func NextGroups(s *State, u Usage) int {
 	have, want := len(s.Groups), WantedGroups(s)
 	switch {
@@ -56,6 +55,19 @@ func NextGroups(s *State, u Usage) int {
 	return u.merge(s)
 }
 
+// groupCandidates returns the numbers of groups that the policy chooses from, in ascending order: those that leave members
+// without data if it allows them, and those that give each member one replica, two, and so on up to one group per member.
+func (s *State) groupCandidates() (all []int) {
+	active := s.activeMembers()
+	for groups := s.leastGroups(active); groups < s.groupsWith(active, 1); groups++ {
+		all = append(all, groups)
+	}
+	for replicas := 1; replicas <= s.Copies; replicas++ {
+		all = append(all, s.groupsWith(active, replicas))
+	}
+	return all
+}
+
 // split returns the fewest groups that take the fullest member below splitMark, or else those that relieve it most.
 // It does not make room for a missing replica at the price of filling the members.
 func (u Usage) split(s *State, need float64) int {
@@ -65,9 +77,8 @@ func (u Usage) split(s *State, need float64) int {
 			most = max(most, float64(use.Needed)/float64(use.Limit))
 		}
 	}
-	for replicas := 2; replicas <= s.Copies && need >= splitMark; replicas++ {
-		groups := s.groupsWith(s.activeMembers(), replicas)
-		if groups <= best {
+	for _, groups := range s.groupCandidates() {
+		if groups <= best || need < splitMark {
 			continue
 		}
 		if then := u.fullest(s, groups, 1); then <= need*(1-minRelief) && then < most {
@@ -79,8 +90,8 @@ func (u Usage) split(s *State, need float64) int {
 
 // merge returns the fewest groups with which every member stays below mergeMark.
 func (u Usage) merge(s *State) int {
-	for replicas := 1; replicas <= s.Copies; replicas++ {
-		groups := max(s.mergeFloor(), s.groupsWith(s.activeMembers(), replicas))
+	for _, candidate := range s.groupCandidates() {
+		groups := max(s.mergeFloor(), candidate)
 		if groups < len(s.Groups) && u.fullest(s, groups, mergeMargin) < mergeMark {
 			return groups
 		}

@@ -133,6 +133,9 @@ func AtLevel(s *State, level space.Level) *State {
 	if level < private.Space.LevelWide() {
 		seen.narrow()
 	}
+	if level < space.LevelIndexChecks {
+		seen.scale.memoryOnly = false
+	}
 	if level < space.LevelGroups {
 		seen.scale.fewest, seen.scale.planned = false, 0
 	}
@@ -208,6 +211,9 @@ func PutState(e *codec.Encoder, s *State) {
 	if s.scale.fewest {
 		e.Field(fieldFewest, func(e *codec.Encoder) { e.Uint(uint64(s.scale.planned)) })
 	}
+	if s.scale.memoryOnly {
+		e.Field(fieldMemoryOnly, func(e *codec.Encoder) { e.Bool(true) })
+	}
 }
 
 // Numbers of the fields behind all others: never reused.
@@ -226,6 +232,9 @@ func (s *State) decodeNumbered(d *codec.Decoder) {
 			d.Err = value.Err
 		case fieldFewest:
 			s.scale.fewest, s.scale.planned = true, int(value.Uint(GroupLimit))
+			d.Err = value.Err
+		case fieldMemoryOnly:
+			s.scale.memoryOnly = value.Bool()
 			d.Err = value.Err
 		case fieldExclusions:
 			s.exclusions = codec.List(value, MaxMembers, readExclusion)

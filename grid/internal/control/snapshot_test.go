@@ -13,7 +13,7 @@ func (s *State) check() error { return errors.Join(s.checkStructure(), s.checkCo
 
 // A replica refuses a snapshot with a condition that does not parse. A client reads it, and leaves that to the constraint's users.
 func TestOnlyReplicasParseConditions(t *testing.T) {
-	c := formedWith(t, space.NewestLevel, 1, Form{}, DefaultSettings(GroupsFewest))
+	c := formedWith(t, space.NewestLevel, 1, Form{}, DefaultSettings(GroupsForMemory))
 	c.gets(OK, &CreateSpace{Definition: space.Definition{
 		Name: "items", Shape: space.ShapeFields, Constraints: []space.Constraint{{Name: "stocked", Kind: space.Check, Condition: "n > 0"}},
 	}})

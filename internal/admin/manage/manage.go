@@ -92,7 +92,8 @@ func Set(ctx context.Context, g *grid.Grid, s scale.Settings) error {
 	if err != nil {
 		return err
 	}
-	if needed := map[string]space.Level{scale.PreferOne: space.LevelOnePhase, scale.Fewest: space.LevelGroups}[s.Groups]; needed != 0 { // a member of an earlier release would call the command damaged
+	levels := map[string]space.Level{scale.PreferOne: space.LevelOnePhase, scale.Fewest: space.LevelGroups, scale.Memory: space.LevelIndexChecks}
+	if needed := levels[s.Groups]; needed != 0 { // a member of an earlier release would call the command damaged
 		if err := engine.Router(g).Agree(ctx); err != nil {
 			return err
 		}
@@ -114,8 +115,10 @@ func SetCommand(s scale.Settings) (*cluster.SetScale, error) {
 		c.PreferOneGroup = true
 	case s.Groups == scale.Fewest:
 		c = engine.Cluster.WithFewestGroups(c)
+	case s.Groups == scale.Memory:
+		c = engine.Cluster.WithGroupsForMemory(c)
 	case err != nil || n < 1:
-		return nil, invalidf("groups %q: write a number, fewest, prefer-one or auto", s.Groups)
+		return nil, invalidf("groups %q: write a number, memory, fewest, prefer-one or auto", s.Groups)
 	default:
 		c.Groups = n
 	}

@@ -76,7 +76,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 64 if up to eight members form it (default 256)")
 	p.IntVar(&f.Config.Copies, "copies", 0, "replicas per partition in a new cluster (default 3)")
 	f.groups = groupsFlag{groups: &f.Config.Groups}
-	p.Var(&f.groups, "groups", "raft groups of a new cluster: an `int` that stays fixed, or fewest, prefer-one or auto, as for scale set (default: fewest)")
+	p.Var(&f.groups, "groups", "raft groups of a new cluster: an `int` that stays fixed, or memory, fewest, prefer-one or auto, as for scale set (default: memory)")
 	p.BoolVar(&f.Config.Together, "together", false, "in a new cluster, keep all keys of the space default (Redis database 0) in one partition: faster scripts and transactions, on one leader")
 	p.BoolVar(&f.Config.AcceptLoss, "accept-loss", false, "cold start without waiting for missing members; data that only they had is lost")
 	p.IntVar(&f.portBase, "port-base", portBase, "first of four ports on loopback: RESP, HTTP, members, gossip")

@@ -15,14 +15,14 @@ type groupsFlag struct {
 }
 
 func (f *groupsFlag) Set(text string) error {
-	policies := map[string]int{scale.Fewest: cluster.GroupsFewest, scale.PreferOne: cluster.GroupsPreferOne, scale.Auto: cluster.GroupsAuto}
+	policies := map[string]int{scale.Memory: 0, scale.Fewest: cluster.GroupsFewest, scale.PreferOne: cluster.GroupsPreferOne, scale.Auto: cluster.GroupsAuto}
 	if groups, named := policies[text]; named {
 		*f.groups, f.policy = groups, text
 		return nil
 	}
 	groups, err := strconv.ParseInt(text, 0, 0) // as other flags read a number
 	if err != nil {
-		return errors.New("write a number, fewest, prefer-one or auto")
+		return errors.New("write a number, memory, fewest, prefer-one or auto")
 	}
 	*f.groups, f.policy = int(groups), ""
 	return nil

@@ -43,7 +43,7 @@ func TestMaxMemoryFlag(t *testing.T) {
 func TestGroupsFlag(t *testing.T) {
 	const refused = -1
 	for text, want := range map[string]int{
-		"2": 2, "fewest": cluster.GroupsFewest, "prefer-one": cluster.GroupsPreferOne, "auto": cluster.GroupsAuto, "-2": refused, "few": refused,
+		"2": 2, "memory": 0, "-4": refused, "fewest": cluster.GroupsFewest, "prefer-one": cluster.GroupsPreferOne, "auto": cluster.GroupsAuto, "-2": refused, "few": refused,
 	} {
 		var f Flags
 		var c cobra.Command

@@ -9,6 +9,8 @@ import (
 const (
 	// ChooseFewest is the command that chooses the policy Fewest.
 	ChooseFewest = "spacegrid scale set --groups " + Fewest
+	// ChooseMemory is the command that chooses the policy Memory.
+	ChooseMemory = "spacegrid scale set --groups " + Memory
 	// GroupLimit is the most groups that a cluster grows to.
 	GroupLimit = 64
 )
@@ -22,8 +24,18 @@ type Size struct {
 	Zoned bool
 }
 
-// Fewest returns the number of groups under that policy while there is enough memory.
-func (s Size) Fewest() int { return max(1, min(s.Members/max(s.Copies, 1), s.Partitions, GroupLimit)) }
+// Fewest returns the number of groups under the policy Fewest or Memory while there is enough memory.
+func (s Size) Fewest() int {
+	if s.Policy == Memory {
+		return 1
+	}
+	return s.wholeGroups()
+}
+
+// wholeGroups returns how many groups can each have members of their own.
+func (s Size) wholeGroups() int {
+	return max(1, min(s.Members/max(s.Copies, 1), s.Partitions, GroupLimit))
+}
 
 // NextMember says what one more member would add, as a sentence for an operator.
 func (s Size) NextMember() string {
@@ -41,12 +53,14 @@ func (s Size) NextMember() string {
 	switch {
 	case s.Members < s.Copies:
 		return fmt.Sprintf("the next member adds a copy of all data, of which there are %d of %d", s.Members, s.Copies)
-	case grows && (s.Policy != Fewest || missing <= 1):
+	case grows && s.Policy != Memory && (s.Policy != Fewest || missing <= 1):
 		return "the next member adds a group, and so " + capacity + zones
 	case s.Groups*s.Copies > s.Members:
 		return processors + ", and takes over some of the data" + zones
 	case !grows:
 		return processors + "; it holds no data until it replaces a lost member"
+	case s.Policy == Memory:
+		return processors + "; it holds no data until a member is lost or needs half of its memory"
 	}
 	return fmt.Sprintf("%s; it holds no data until a member is lost or needs half of its memory; %d more members add a group, and so %s%s",
 		processors, missing, capacity, zones)

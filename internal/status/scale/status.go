@@ -45,7 +45,7 @@ type Target struct {
 // Settings are those of the whole cluster, as operators write them. In a request, an empty
 // one stays as it is.
 type Settings struct {
-	Groups      string `json:"groups,omitempty"`       // a number, "fewest", "prefer-one" or "auto"
+	Groups      string `json:"groups,omitempty"`       // a number, "memory", "fewest", "prefer-one" or "auto"
 	LostAfter   string `json:"lost_after,omitempty"`   // a duration, or "never"
 	GrowAfter   string `json:"grow_after,omitempty"`   // a duration
 	ShrinkAfter string `json:"shrink_after,omitempty"` // a duration
@@ -62,6 +62,8 @@ const (
 	PreferOne = "prefer-one"
 	// Fewest keeps as few groups as spread the data.
 	Fewest = "fewest"
+	// Memory keeps as few groups as the members' memory allows.
+	Memory = "memory"
 )
 
 // KeepOneGroup is the command that keeps one group with any number of members.

@@ -36,11 +36,11 @@ type Config struct {
 	Command []string
 	// Members is how many there are, 1 to 100.
 	Members int
-	// Groups is a fixed number of raft groups. With 0 the grid decides: three members form one group.
+	// Groups is a fixed number of raft groups. With 0 the grid decides, and has one until its memory runs short.
 	Groups int
 	// Resizable plans two more members, for Lab.Resize. Members, Member and All do not include them.
 	Resizable bool
-	// Sizes are the rising numbers of members that a Resizable lab grows to instead, under the default policy for groups.
+	// Sizes are the rising numbers of members that a Resizable lab grows to instead, under the policy fewest.
 	Sizes []int
 	// Spare is the number of further addresses, which are seeds too: see Lab.Move.
 	Spare int

@@ -28,7 +28,7 @@ const (
 	resizePoll = 250 * time.Millisecond
 )
 
-// GrowthSizes are the [Config.Sizes] at which the default policy has a member without data, two groups, and three.
+// GrowthSizes are the [Config.Sizes] at which the policy fewest has a member without data, two groups, and three.
 func GrowthSizes() []int { return []int{4, 6, 9} }
 
 // joiners returns how many members a Resizer adds.
@@ -114,7 +114,7 @@ func (r *Resizer) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.grid.Close()) }()
-	settings := scale.Settings{GrowAfter: resizeDelay, ShrinkAfter: resizeDelay}
+	settings := scale.Settings{Groups: scale.Fewest, GrowAfter: resizeDelay, ShrinkAfter: resizeDelay}
 	if len(r.lab.config.Sizes) == 0 {
 		settings.Groups = scale.PreferOne
 	}

@@ -215,7 +215,7 @@ func runCommand(a *cli.App) *cobra.Command {
 	c.Flags().StringVar(&faults, "fault", "kill-leader", "what is done to the cluster: a family, one fault, several joined by + to be drawn from, or none")
 	c.Flags().IntVar(&times, "times", 1, "how many runs, each with the next seed")
 	c.Flags().BoolVar(&f.resize, "resize", false, "grow from 3 members to 5 and shrink again; the faults go on until that is done")
-	c.Flags().BoolVar(&f.grow, "grow", false, "the same, through 4, 6 and 9 members with as few groups as spread the data")
+	c.Flags().BoolVar(&f.grow, "grow", false, "the same, through 4, 6 and 9 members with a group for every three")
 	return c
 }
 
