@@ -180,7 +180,11 @@ func holdingLines(s *scale.Status) (lines []string) {
 		}
 		lines = append(lines, line)
 	}
-	return append(lines, s.NextMember)
+	lines = append(lines, s.NextMember)
+	if s.MoreGroups != "" {
+		lines = append(lines, s.MoreGroups)
+	}
+	return lines
 }
 
 // copyLines says how far each copy is.

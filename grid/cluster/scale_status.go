@@ -49,7 +49,7 @@ func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	for i := range s.Members {
 		r.member(&s.Members[i])
 	}
-	r.NextMember = r.size().NextMember()
+	r.NextMember, r.MoreGroups = r.size().NextMember(), r.size().MoreGroups(all.commits(s))
 	r.safety(agreed)
 	r.target(agreed)
 	r.planReplicas()

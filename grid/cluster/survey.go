@@ -37,6 +37,8 @@ type groupSurvey struct {
 	Leaving scale.Copy                           `json:"leaving"`
 	// NoMemory says that its next replica waits for memory on the member that is to get it.
 	NoMemory bool `json:"no_memory,omitempty"`
+	// Commits is zero in releases up to 0.7.0.
+	Commits scale.Commits `json:"commits,omitzero"`
 
 	leader MemberID
 }
@@ -109,6 +111,7 @@ func (sv surveyCollector) own(ctx context.Context) *memberSurvey {
 		}
 		led := groupSurvey{Term: l.Term, Weights: l.loadMeter.weigh(ctx, h), Leaving: h.mover.progress.view()}
 		led.addVoters(h.Raft, h.Self)
+		_ = h.Raft.Inspect(ctx, func() { led.Commits = h.FSM.SampledCommits() }) // without it there is no advice
 		if why := l.loop.exchange.waits.Load(); why != nil {
 			led.Waits, led.NoMemory = *why, strings.HasSuffix(*why, lacksMemory)
 		}
@@ -165,6 +168,16 @@ func (all surveys) weights(s *State) (weights []control.Weight, whole bool) {
 		}
 	}
 	return weights, !slices.Contains(known, false)
+}
+
+// commits adds up the leaders' samples of commits.
+func (all surveys) commits(s *State) *scale.Commits {
+	var sum scale.Commits
+	for _, g := range s.Groups {
+		led := all.group(g.ID)
+		sum.Add(&led.Commits)
+	}
+	return &sum
 }
 
 // usage returns the weights and the members' memory, and whether all of that is known.

@@ -29,6 +29,8 @@ type Status struct {
 	Moved uint64 `json:"moved"`
 	// NextMember says what one more member would add. Earlier releases leave it empty.
 	NextMember string `json:"next_member,omitempty"`
+	// MoreGroups says what those would give. It is empty until the leaders have seen enough commits, and in earlier releases.
+	MoreGroups string `json:"more_groups,omitempty"`
 }
 
 // Target is the number of members that an operator has set. It covers the names Prefix-0 up to

@@ -29,6 +29,7 @@ type FSM struct {
 	touched  []space.PartitionID
 	ahead    commandPrefetcher
 	onePhase onePhaseScratch
+	commits  commitSampler
 	HaltState
 }
 
@@ -109,6 +110,7 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 			// Every replica sees the same bytes, so every replica skips them.
 			continue
 		}
+		h.commits.note(id, b[len(b)-parser.Len():])
 		p := h.Partition(id)
 		if p == nil {
 			switch id {
