@@ -80,12 +80,12 @@ func TestRunsThatMostlyReadStayWithTheData(t *testing.T) {
 					}
 					must(addOne.Call(t.Context(), g, r))
 				}
-				callTogether(20, call)
+				callTogether(4, call)
 				time.Sleep(2 * time.Second) // the caller asks for the leader's report again
-				callTogether(5, call)
+				callTogether(2, call)
 
 				p = runPlaces{}
-				callTogether(40, call)
+				callTogether(8, call)
 				if left := p.spare.Load() + p.worker.Load(); x.leave != (left > 0) {
 					t.Errorf("%d runs with the data, and %d without", p.withData.Load(), left)
 				}

@@ -54,7 +54,7 @@ func newInn(runs *atomic.Int64) func() *processingunit.Unit {
 					return false, err
 				}
 			}
-			time.Sleep(100 * time.Microsecond)
+			time.Sleep(300 * time.Microsecond) // long enough for a worker
 			return true, addStay(bookings.In(tx), r.Customer, tx.NewUUID())
 		})
 		return u

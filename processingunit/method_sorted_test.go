@@ -62,7 +62,7 @@ func TestTheBestSeatsOfALargeHall(t *testing.T) {
 					s.Buyer = r.Customer
 					err = errors.Join(err, seats.In(tx).Write(s))
 				}
-				time.Sleep(100 * time.Microsecond)
+				time.Sleep(300 * time.Microsecond) // long enough for a worker
 				return ranksOf(best), err
 			})
 			return u

@@ -121,7 +121,7 @@ func TestOneOfAThousandGetsTheValue(t *testing.T) {
 			u := processingunit.NewWith("shop", processingunit.Config{MethodsOnWorkers: true})
 			customers := processingunit.Space[customer](u, "customers")
 			register.Handle(u, func(_ context.Context, tx *grid.Tx, r registration) (bool, error) {
-				time.Sleep(100 * time.Microsecond)
+				time.Sleep(300 * time.Microsecond) // long enough for a worker
 				return true, customers.In(tx).Write(customer{ID: r.ID, Email: r.Email})
 			})
 			return u
