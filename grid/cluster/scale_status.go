@@ -49,7 +49,7 @@ func scaleStatus(s *State, all surveys, agreed bool) *scale.Status {
 	for i := range s.Members {
 		r.member(&s.Members[i])
 	}
-	r.NextMember = r.size().NextMember()
+	r.NextMember, r.MoreGroups = r.size().NextMember(), r.size().MoreGroups(all.commits(s))
 	r.safety(agreed)
 	r.target(agreed)
 	r.planReplicas()
@@ -96,6 +96,8 @@ func (r *scaleReport) settings() scale.Settings {
 // groupsSetting returns the policy for the number of groups, as scale set takes it.
 func groupsSetting(s *State) string {
 	switch {
+	case control.SplitsOnlyForMemory(s):
+		return scale.Memory
 	case control.KeepsFewestGroups(s):
 		return scale.Fewest
 	case control.PrefersOneGroup(s):
@@ -294,7 +296,11 @@ func (r *scaleReport) planPartitions(weights []control.Weight) {
 	want, byMemory := pending, pending != want
 	moves := control.Balance(r.s, want, weights)
 	if want == have && control.KeepsFewestGroups(r.s) && have > r.size().Fewest() {
-		r.notef("the %d groups stay while a member would need a third of its memory with fewer, or a lost or drained member is not removed", have)
+		note := "the %d groups stay while a member would need a third of its memory with fewer"
+		if !control.SplitsOnlyForMemory(r.s) {
+			note += ", or a lost or drained member is not removed"
+		}
+		r.notef(note, have)
 	}
 	switch pace := r.x.Pace(); {
 	case r.s.Level < space.LevelManaged, want == have && !r.x.Uneven && !control.Pays(r.s, weights, moves):

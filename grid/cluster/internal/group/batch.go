@@ -158,6 +158,7 @@ func (h *FSM) applyBatch(b []byte) (reply []byte) {
 // applyItem applies the nth item of the last scan. The reply is empty if its partition is not in the group.
 func (h *FSM) applyItem(item *batchItem, n int) []byte {
 	s := &h.batch
+	h.commits.note(item.home, item.command)
 	if item.onePhase {
 		return h.applyParts(item.home, &s.ahead.commands[n], item.command, func(_ int, id space.PartitionID) (space.Time, bool) {
 			return s.clock(id), true

@@ -86,6 +86,9 @@ func TestABatchEqualsItsCommands(t *testing.T) {
 		}
 	}
 
+	if sample := together.SampledCommits(); sample != apart.SampledCommits() || sample.Total() == 0 {
+		t.Errorf("the sample of commits is %+v instead of %+v", sample, apart.SampledCommits())
+	}
 	if len(outcomes) != 3 {
 		t.Errorf("not all of commits, aborts and missing partitions were drawn: %v", outcomes)
 	}

@@ -32,6 +32,7 @@ type FSM struct {
 	ahead      commandPrefetcher
 	onePhase   onePhaseScratch
 	batch      batchScratch
+	commits    commitSampler
 	HaltState
 }
 
@@ -112,6 +113,7 @@ func (h *FSM) Apply(_ uint64, commands [][]byte) [][]byte {
 			// Every replica sees the same bytes, so every replica skips them.
 			continue
 		}
+		h.commits.note(id, b[len(b)-parser.Len():])
 		p := h.Partition(id)
 		if p == nil {
 			switch id {
