@@ -22,9 +22,12 @@ const (
 	// maxTxBatchOps is the number of operations for one partition at which a batch is full. The largest
 	// transaction then still fits into the command.
 	maxTxBatchOps = space.MaxOps - 2*MaxMemberKeys - 2
-	// The deadlines in a batch may differ by 1/deadlineSlack of the remaining time. The batch uses the
-	// earliest, so that no command outlives its caller's deadline.
+	// The deadlines in a batch may differ by 1/deadlineSlack of the remaining time, or by maxOverrun if that is more. In a
+	// surge the oldest waiters have little time left, and would otherwise each take a commit for themselves.
 	deadlineSlack = 8
+	// maxOverrun is how long a commit may go on for the other members after one's deadline. That one is told that its
+	// outcome is unknown. It is well below the time for which the identity of a call outlives its deadline.
+	maxOverrun = time.Second
 )
 
 // txBatch is a batch of transactions from one queue. They run one at a time, each on its caller's
@@ -40,9 +43,9 @@ type txBatch struct {
 	merges    bool          // the grid is at space.LevelSnapshots
 	turnEnded chan struct{} // signals that the admitted transaction is done; capacity 1
 	done      chan struct{} // closed when the members have their outcomes
-	// The goroutine that serves the queue owns deadline, and passed, the number of waiters that it has passed over.
-	deadline time.Time
-	passed   int
+	// The goroutine that serves the queue owns the range of the deadlines, and passed, the number of waiters that it has passed over.
+	earliest, latest time.Time
+	passed           int
 
 	mu           sync.Mutex
 	sealed       bool // the fields below are frozen
@@ -73,16 +76,24 @@ func newTxBatch(q *txKeyQueue, merges bool) *txBatch {
 	}
 }
 
-// admit reports whether a transaction with the given deadline may join the batch, and if so lowers
-// the batch's deadline to it where needed.
+// admit reports whether a transaction with the given deadline may join the batch, and if so records it.
 func (r *txBatch) admit(end time.Time) bool {
-	if !r.deadline.IsZero() && end.Sub(r.deadline).Abs() > time.Until(r.deadline)/deadlineSlack {
+	switch {
+	case r.earliest.IsZero():
+		r.earliest, r.latest = end, end
+	case end.Sub(r.earliest).Abs() > max(time.Until(r.earliest)/deadlineSlack, maxOverrun):
 		return false
-	}
-	if r.deadline.IsZero() || end.Before(r.deadline) {
-		r.deadline = end
+	case end.Before(r.earliest):
+		r.earliest = end
+	case end.After(r.latest):
+		r.latest = end
 	}
 	return true
+}
+
+// deadline returns when the batch gives up its commit.
+func (r *txBatch) deadline() time.Time {
+	return r.earliest.Add(min(r.latest.Sub(r.earliest), maxOverrun))
 }
 
 // endTurn lets the queue admit the next transaction. It does nothing on a nil batch.
@@ -251,7 +262,7 @@ func (r *txBatch) commit(ctx context.Context, to Router) (committed []*router.Tx
 	if len(r.members) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithDeadline(ctx, r.deadline)
+	ctx, cancel := context.WithDeadline(ctx, r.deadline())
 	defer cancel()
 	if !r.merges && len(r.members) > 1 {
 		r.commitApart(ctx, to)

@@ -37,7 +37,7 @@ func TestALineOfTransactionsIsBounded(t *testing.T) {
 	}
 }
 
-// A batch uses its earliest deadline, and does not admit a transaction for which that is much too
+// A batch ends at most maxOverrun after its earliest deadline, and does not admit a transaction for which that is much too
 // soon.
 func TestARowOfTransactionsHasOneDeadline(t *testing.T) {
 	r, end := newTxBatch(nil, true), time.Now().Add(80*time.Hour)
@@ -49,8 +49,14 @@ func TestARowOfTransactionsHasOneDeadline(t *testing.T) {
 			t.Errorf("%v later fits: %t", x.later, !x.fits)
 		}
 	}
-	if !r.deadline.Equal(end.Add(-time.Hour)) {
-		t.Errorf("it ends %v after the first one", r.deadline.Sub(end))
+	if !r.deadline().Equal(end.Add(maxOverrun - time.Hour)) {
+		t.Errorf("it ends %v after the first one", r.deadline().Sub(end))
+	}
+
+	// A transaction that is about to expire neither keeps others out nor cuts their commit short.
+	r, end = newTxBatch(nil, true), time.Now()
+	if !r.admit(end) || !r.admit(end.Add(maxOverrun/2)) || r.admit(end.Add(2*maxOverrun)) || !r.deadline().Equal(end.Add(maxOverrun/2)) {
+		t.Errorf("a batch of urgent transactions ends %v after the first one", r.deadline().Sub(end))
 	}
 }
 
