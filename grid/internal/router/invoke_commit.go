@@ -43,6 +43,12 @@ func CommitCall(ctx context.Context, r *Router, call *rpc.Invocation, attempt ui
 		return nil, errTooLarge("a call that uses too many partitions of other groups")
 	}
 	t := r.txns
+	if onlyReads(own, others) {
+		if err := t.validate(ctx, others); err != nil {
+			return nil, err
+		}
+		return c.submit(ctx, space.Op{Code: space.OpPrepare, Flags: space.FlagCommit, Txn: t.newID(ctx)}, 0)
+	}
 	ref, err := t.Begin(ctx, slices.Concat([]*TxnPart{{Partition: call.Partition}}, others))
 	if err != nil {
 		return nil, unavailable(rpc.WithoutDoubt(err))
@@ -56,12 +62,23 @@ func CommitCall(ctx context.Context, r *Router, call *rpc.Invocation, attempt ui
 		if reply, err = c.submit(ctx, first, len(others)); err != nil {
 			t.settleSoon(ref.Home, settled...)
 		}
+	} else {
+		prepared = ref.mayBePrepared(others)
 	}
 	t.observe(began)
 	if err = t.conclude(ctx, ref, prepared, err); err != nil {
 		return nil, withoutRef(err)
 	}
 	return reply, nil
+}
+
+// onlyReads reports whether a run has only searched, and read entries that exist. It is validated without locks, as such
+// a transaction is, so it keeps no writer away.
+func onlyReads(own []space.Op, others []*TxnPart) bool {
+	for len(own) > 0 && own[len(own)-1].Code == space.OpRespond {
+		own = own[:len(own)-1]
+	}
+	return onlyChecks(&TxnPart{Ops: own}) && !slices.ContainsFunc(others, func(p *TxnPart) bool { return !onlyChecks(p) })
 }
 
 // withoutRef replaces a *TxnUnknownError, which does not cross the wire.

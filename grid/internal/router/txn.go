@@ -33,6 +33,9 @@ type TxnPart struct {
 	// entries are certain to be included only for a transaction with a single part. If a transaction aborts,
 	// the Results of one part show which operation failed.
 	Results []space.Result
+
+	// refused says that the partition has turned down the last prepare, and so holds nothing of the transaction.
+	refused bool
 }
 
 // TxnRef identifies a transaction across partitions, for [Router.TxnStatus].
@@ -252,6 +255,10 @@ func (t *Coordinator) prepare(ctx context.Context, ref TxnRef, parts []*TxnPart,
 	}
 	t.r.Do(ctx, calls)
 	for i, c := range calls {
+		err := Failure(c)
+		parts[i].refused = c.Err == nil && !c.maybeApplied && (errors.Is(err, space.ErrLocked) || errors.Is(err, space.ErrConflict))
+	}
+	for i, c := range calls {
 		if c.Err == nil && len(c.Reply.Results) == len(c.Ops) {
 			parts[i].Results = c.Reply.Results[1:]
 		}
@@ -264,6 +271,11 @@ func (t *Coordinator) prepare(ctx context.Context, ref TxnRef, parts []*TxnPart,
 		}
 	}
 	return nil
+}
+
+// mayBePrepared returns the reference with those of the parts that a failed prepare leaves to abort.
+func (ref *TxnRef) mayBePrepared(parts []*TxnPart) TxnRef {
+	return ref.of(slices.DeleteFunc(slices.Clone(parts), func(p *TxnPart) bool { return p.refused }))
 }
 
 // Decide proposes a commit to the home partition, and returns the decision recorded there.

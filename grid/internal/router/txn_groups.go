@@ -24,7 +24,7 @@ func (t *Coordinator) decideInGroup(ctx context.Context, ref TxnRef, parts []*Tx
 	defer t.observe(time.Now())
 	prepared = ref.of(others)
 	if err := t.prepare(ctx, ref, others, t.prepareLease()); err != nil {
-		return prepared, err
+		return ref.mayBePrepared(others), err
 	}
 	first, settled := t.decision(&prepared)
 	c := onePhaseCall(first, own)
