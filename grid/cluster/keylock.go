@@ -24,6 +24,7 @@ import (
 //     prepared. A change or clear by filter cannot name them, and locks the empty key, which stands for its space.
 //   - A prepare or commit never waits, because its transaction may hold other locks. It is aborted with
 //     CodeLocked, and its client then locks that key too.
+//   - A prepare with a search is also aborted at the predicate lock of that search, which its guard would get in the way of.
 //
 // Clients lock one group after the other, in ascending order, so there is no cycle of waiters.
 
@@ -126,10 +127,10 @@ func (h *groupReplica) acquire(ctx context.Context, l *leadership, owner space.T
 	}()
 	state := h.Control.State()
 	for k := range keys {
-		if barrier {
+		if barrier && !k.IsSearch() { // a search waits for prepared writes by itself
 			err = l.Tick(ctx, state.PartitionOf(k.Space, []byte(k.Key)))
+			break // the partitions of a group share one log
 		}
-		break // the partitions of a group share one log
 	}
 	for err == nil {
 		finished, prepared := h.locks.finished.Changed(), false
@@ -160,13 +161,13 @@ func (h *groupReplica) anyPrepared(keys map[keylock.Key]keylock.Mode, state *Sta
 }
 
 // readLocked returns the reply to an OpLock command. The reads are tentative, as the commit validates them.
-// Entries that do not fit into room have CodeTooLarge, and the client reads those by themselves.
+// Entries that do not fit into room have CodeTooLarge, and the client reads those by themselves. So has a predicate lock.
 func (h *groupReplica) readLocked(ctx context.Context, l *leadership, id space.PartitionID, ops []space.Op, room *int) ([]byte, error) {
 	reply := space.Reply{Failed: -1, Results: make([]space.Result, len(ops))}
 	gets, found := make([]Get, len(ops)-1), make([]Found, len(ops)-1)
 	for i := range gets {
 		gets[i], found[i].Code = Get{Partition: id, Space: ops[i+1].Space, Key: ops[i+1].Key, Settled: true}, space.CodeTooLarge
-		if *room > 0 {
+		if *room > 0 && !(keylock.Key{Key: string(gets[i].Key)}).IsSearch() {
 			if err := h.read(ctx, l, &gets[i], &found[i]); err != nil {
 				return nil, err
 			}
@@ -199,6 +200,11 @@ func (k *keyLocks) blockedOp(owner space.TxnID, ops []space.Op, prepared bool) i
 	for i := 0; i < len(ops) && k.Len() > 0; i++ {
 		if mode, locks := lockMode(&ops[i], prepared); locks && k.Blocked(owner, ops[i].Space, ops[i].Key, mode) {
 			return i
+		}
+		if prepared && ops[i].Code == space.OpCheckMatch {
+			if search := keylock.SearchKey(&ops[i]); k.Blocked(owner, search.Space, []byte(search.Key), keylock.Read) {
+				return i
+			}
 		}
 		if prepared && i > 0 && ops[i].Space != ops[i-1].Space && k.Blocked(owner, ops[i].Space, nil, keylock.Exclusive) {
 			return i

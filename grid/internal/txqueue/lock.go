@@ -18,6 +18,8 @@ type batchLocks struct {
 	owner space.TxnID
 	// groups has one locked partition of each group.
 	groups map[control.GroupID]space.PartitionID
+	// writesMatch says that one of them is an exclusive predicate lock.
+	writesMatch bool
 }
 
 // acquire locks keys, and puts their entries into the overlay of a batch. A key maps to whether its lock is
@@ -33,17 +35,26 @@ func (l *batchLocks) acquire(ctx context.Context, r *txBatch, keys map[Key]bool,
 	state := l.to.State()
 	table := state.Table
 	byPartition, byGroup := map[space.PartitionID]*router.Call{}, map[control.GroupID][]*router.Call{}
-	for k, exclusive := range keys {
-		op := space.Op{Code: space.OpCheck, Space: k.Space, Key: []byte(k.Key)}
-		if exclusive {
-			op.Code = space.OpRead
-		}
-		p := state.PartitionOf(op.Space, op.Key)
+	add := func(p space.PartitionID, op space.Op) {
 		if byPartition[p] == nil {
 			byPartition[p] = &router.Call{Partition: p, Ops: []space.Op{first}, Once: true}
 			byGroup[table[p]] = append(byGroup[table[p]], byPartition[p])
 		}
 		byPartition[p].Ops = append(byPartition[p].Ops, op)
+	}
+	for k, exclusive := range keys {
+		op := space.Op{Code: space.OpCheck, Space: k.Space, Key: []byte(k.Key)}
+		if exclusive {
+			op.Code = space.OpRead
+		}
+		if !k.isSearch() {
+			add(state.PartitionOf(op.Space, op.Key), op)
+			continue
+		}
+		l.writesMatch = l.writesMatch || exclusive
+		for _, g := range slices.Compact(slices.Sorted(slices.Values(table))) {
+			add(space.PartitionID(slices.Index(table, g)), op)
+		}
 	}
 	l.groups = make(map[control.GroupID]space.PartitionID, len(byGroup))
 	for _, g := range slices.Sorted(maps.Keys(byGroup)) {
@@ -74,7 +85,7 @@ func cacheLocked(r *txBatch, c *router.Call) {
 // installed writes of the owner. If a release is lost, the lock expires.
 func (l *batchLocks) release(ctx context.Context, committed []*router.TxnPart) {
 	table := l.to.State().Table
-	if slices.ContainsFunc(committed, func(p *router.TxnPart) bool { return slices.ContainsFunc(p.Ops, OpWrites) }) {
+	if slices.ContainsFunc(committed, hasWrites) {
 		for _, p := range committed {
 			delete(l.groups, table[p.Partition])
 		}

@@ -3,6 +3,7 @@ package txqueue
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,7 @@ type txWaiter struct {
 	deadline time.Time
 	patience time.Duration // how long its batch waits for it to run; 0 is RunTimeout
 	likely   []Key         // the keys that it will probably read in its turn
+	searches searchLocks   // what a batch that begins with it locks beside the keys of the queue
 	admitted chan *txBatch // capacity 1; nil means that the queue has ended
 	queue    *txKeyQueue   // guarded by Queues.mu
 }
@@ -137,7 +139,7 @@ func (s *State) waitIn(ctx context.Context, q *txKeyQueue) (*txWaiter, error) {
 	if len(q.waiting) >= maxTxQueue {
 		return nil, rpc.ErrLineFull
 	}
-	t := &txWaiter{number: s.number, patience: s.patience, likely: s.likely, admitted: make(chan *txBatch, 1), queue: q}
+	t := &txWaiter{number: s.number, patience: s.patience, likely: s.likely, searches: s.searches, admitted: make(chan *txBatch, 1), queue: q}
 	t.deadline, _ = ctx.Deadline()
 	at, _ := slices.BinarySearchFunc(q.waiting, t.number, waiterOrder)
 	q.waiting = slices.Insert(q.waiting, at, t)
@@ -238,13 +240,19 @@ func (qs *Queues) admitNext(q *txKeyQueue, r *txBatch, first bool) *txWaiter {
 	return nil
 }
 
-// keysToLock returns the keys of a queue, each with whether it is written, and the number of waiters.
+// keysToLock returns the keys of a queue, each with whether it is written, and the number of waiters. A transaction
+// that searches has a batch of its own, so the only predicate locks are those of the first waiter.
 func (qs *Queues) keysToLock(q *txKeyQueue) (keys map[Key]bool, waiting int) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	keys = make(map[Key]bool, len(q.keys))
 	for k, hot := range q.keys {
-		keys[k] = hot.written
+		if !k.isSearch() {
+			keys[k] = hot.written
+		}
+	}
+	if len(q.waiting) > 0 {
+		maps.Copy(keys, q.waiting[0].searches)
 	}
 	return keys, len(q.waiting)
 }

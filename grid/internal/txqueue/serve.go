@@ -51,6 +51,7 @@ func (qs *Queues) serve(ctx context.Context, to Router, q *txKeyQueue) {
 		committed := batch.commit(keylock.WithOwner(ctx, locks.owner), to)
 		window = min(max(time.Since(filled), minTxBatchWindow), maxTxBatchWindow)
 		end := qs.learn(q, batch)
+		end.wrote = end.wrote || locks.writesMatch
 		close(batch.done)
 		locks.release(ctx, committed)
 		pause, goesOn := throttle.after(end, began, time.Now())

@@ -52,7 +52,9 @@ type txRetryState struct {
 	contended map[Key]bool
 	// related has the other keys that it has read and written. Their queues are merged with that one.
 	related []Key
-	losses  int
+	// searches has the predicate locks that its batch takes. It is replaced, and never modified.
+	searches searchLocks
+	losses   int
 	// staleIn is the last batch that has refused the transaction with errBatchStale.
 	staleIn *txBatch
 	// patience is how long a batch has to wait for it, if that is more than RunTimeout.
@@ -243,10 +245,21 @@ func (s *State) Send(ctx context.Context, t Transaction, parts []*router.TxnPart
 		return s.RetryOnCommitted()
 	}
 	err := s.to.Transact(ctx, parts)
-	if k, met := contendedKey(parts); met && err != nil {
-		s.LostAt(t, k)
+	if err != nil {
+		k, met := contendedKey(parts)
+		s.noteLoss(t, parts, k, met)
 	}
 	return err
+}
+
+// noteLoss prepares the retry after a commit of parts has failed. If met is set, it has met another writer at k.
+func (s *State) noteLoss(t Transaction, parts []*router.TxnPart, k Key, met bool) {
+	// A write that a guard has refused is rarely contended itself, so its key is locked only after further losses.
+	if s.lostAtSearch(parts) && s.losses < lossesBeforeAllKeys-1 {
+		s.losses++
+	} else if met {
+		s.LostAt(t, k)
+	}
 }
 
 // keysIfQueues returns the keys that the transaction has used, or nil if the handle has no queue.
@@ -303,8 +316,8 @@ func (s *State) sendInBatch(ctx context.Context, t Transaction, parts []*router.
 		s.alone, s.committedOnly = true, true
 	}
 	s.queued = m.met || errors.Is(m.err, space.ErrConflict) && len(r.members) > 1
-	if m.met {
-		s.LostAt(t, m.contended)
+	if m.err != nil {
+		s.noteLoss(t, parts, m.contended, m.met)
 	}
 	return true, m.err
 }
