@@ -34,7 +34,8 @@ func (d *Definition) numberedFields() []byte {
 	b = appendColumns(d.appendEviction(b), d.Source.columns)
 	b = d.appendMarks(d.appendSQLTypes(d.appendAliases(d.appendConstraints(b))))
 	b = appendRules(appendWaits(appendCounters(b, d.Source.counters), d.Source.waits), d.Source.rules)
-	return append(appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows))), d.Extra...)
+	b = appendIntField(b, fieldNewRows, int64(boolByte(d.Source.newRows)))
+	return append(appendIntField(b, fieldLocalReads, int64(boolByte(d.Source.localReads))), d.Extra...)
 }
 
 // readNumberedFields sets the known fields of d from b, and keeps the others in d.Extra. It
@@ -85,6 +86,8 @@ func (d *Definition) readNumberedFields(b []byte) bool {
 			d.Aliases = value.aliases()
 		case fieldNewRows:
 			d.Source.newRows = value.varint() != 0
+		case fieldLocalReads:
+			d.Source.localReads = value.varint() != 0
 		case fieldEviction:
 			readEviction(d, &value)
 		default:
@@ -107,6 +110,8 @@ func (d *Definition) Level() Level {
 		return LevelIndexChecks
 	case d.Source.newRows:
 		return levelNewRows
+	case d.Source.localReads:
+		return levelLocalReads
 	case !d.Source.counters.IsZero():
 		return levelCounters
 	case d.hasRules():

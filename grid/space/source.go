@@ -37,6 +37,8 @@ type Source struct {
 
 	// newRows says that the space has only the rows that the grid has inserted. It needs levelNewRows.
 	newRows bool
+	// localReads says that transactions need not validate what they read from a view. It needs levelLocalReads.
+	localReads bool
 	// columns says what the database does to the columns of a table that the grid owns. It needs LevelTables.
 	columns columnrule.Table
 	// counters are the columns of a shared table to which both sides add. They need levelCounters.

@@ -63,6 +63,8 @@ type tableConfig struct {
 	Omit []string `yaml:"omit,flow,omitempty"`
 	// KeepFor is how long a stored entry stays in memory after its last write, with load: new-rows. 0 is forever.
 	KeepFor time.Duration `yaml:"keep_for,omitempty"`
+	// LocalReads lets the units that declare it read the table from a view, without validation.
+	LocalReads bool `yaml:"local_reads,omitempty"`
 	// IDReserve is nil for defaultIDReserve.
 	IDReserve *int `yaml:"id_reserve,omitempty"`
 
@@ -154,6 +156,7 @@ func (t *tableConfig) validate(p *problems) {
 		p.addf("table %s: load is all, on-miss or new-rows, not %q", t.Table, t.Load)
 	}
 	t.validateNewRows(p)
+	t.validateLocalReads(p)
 	if t.Lease < 0 || t.Lease > 0 && t.Load != loadOnMiss {
 		p.addf("table %s: lease is a positive duration, and needs load: on-miss", t.Table)
 	}

@@ -75,6 +75,7 @@ func listTables(text string) ([]source.Table, error) {
 		tables[i] = source.Table{Name: t.Table, Space: t.Space, Owner: t.Owner, OnMiss: t.Load == loadOnMiss, Lease: t.Lease, Follow: t.Follow, Constraints: t.Constraints}
 		tables[i].Where, tables[i].Wait, tables[i].Accept = t.Where, t.Wait, t.Accept
 		tables[i].Omits, tables[i].NewRowsOnly, tables[i].KeepFor = len(t.Omit) > 0, t.newRowsOnly(), t.KeepFor
+		tables[i].LocalReads = t.LocalReads
 		if t.shared() {
 			tables[i].Owner, tables[i].Shared, tables[i].Counters = source.OwnerGrid, true, t.counters
 		}

@@ -132,6 +132,9 @@ func (c *checker) findParent(parent *space.Definition, fields []string, values [
 	for i, name := range u.Fields {
 		ordered[i] = values[slices.Index(fields, name)]
 	}
+	if e, found := c.localParent(parent, u, ordered); found {
+		return e, nil
+	}
 	e, err := c.holder(parent, u, reservationOf(parent, u, ordered), nil)
 	if err != nil || e.Fields != nil || u.Verified && parent.Source.Number == 0 {
 		return e, err

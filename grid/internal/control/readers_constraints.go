@@ -9,14 +9,15 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// HasConstraintsOf reports whether a reader's space has the constraints, the key fields, the limits, the rules and the counters that an
-// alteration of the reader would give it.
+// HasConstraintsOf reports whether a reader's space has the constraints, the key fields, the limits, the rules, the counters and the local reads
+// that an alteration of the reader would give it.
 func HasConstraintsOf(have, want *space.Definition) bool {
 	same := func(a, b space.Constraint) bool { return private.Space.SameRule(&a, &b) }
 	return slices.EqualFunc(declaredConstraints(have.Constraints), declaredConstraints(want.Constraints), same) &&
 		private.Space.Waits(&have.Source) == private.Space.Waits(&want.Source) &&
 		private.Space.Counters(&have.Source) == private.Space.Counters(&want.Source) &&
 		private.Space.Rules(&have.Source) == private.Space.Rules(&want.Source) &&
+		private.Space.LocalReads(&have.Source) == private.Space.LocalReads(&want.Source) &&
 		have.Source.Limits == want.Source.Limits && (len(private.Space.KeyNames(have)) > 0 || len(want.KeyFields) == 0)
 }
 
@@ -34,6 +35,7 @@ func (c *AddReader) constrain(d *draft, reader uint64) Reply {
 		next.Constraints, next.Source.Limits = declaredConstraints(want.Constraints), want.Source.Limits
 		private.Space.SetWaits(&next.Source, private.Space.Waits(&want.Source))
 		private.Space.SetCounters(&next.Source, private.Space.Counters(&want.Source))
+		private.Space.SetLocalReads(&next.Source, private.Space.LocalReads(&want.Source))
 		if len(private.Space.KeyNames(&next)) == 0 {
 			next.KeyFields = want.KeyFields
 		}

@@ -93,7 +93,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		private.Space.SetCounters(&def.Source, t.Counters)
 		declared.FitDefinition(&def, level)
 		markNewRows(&def, &t)
-		if err := cmp.Or(checkLimits(t.Name, d.Limits, level), private.Space.ValidateAt(&def, level)); err != nil {
+		if err := cmp.Or(markLocalReads(&def, &t, level), checkLimits(t.Name, d.Limits, level), private.Space.ValidateAt(&def, level)); err != nil {
 			return nil, err
 		}
 		if warning := declared.Undeclared(t.Name, d.Fields, level); warning != "" {

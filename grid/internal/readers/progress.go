@@ -142,7 +142,7 @@ func (p *progress) reloaded(reason error) {
 func (p *progress) setTables(tables []source.Table) {
 	p.update(func(s *overview.Reader) {
 		for _, t := range tables {
-			s.Tables = append(s.Tables, overview.ReaderTable{Table: t.Name, Space: t.Space, Owner: string(t.Owner), OnMiss: t.OnMiss, NewRowsOnly: t.NewRowsOnly})
+			s.Tables = append(s.Tables, overview.ReaderTable{Table: t.Name, Space: t.Space, Owner: string(t.Owner), OnMiss: t.OnMiss, LocalReads: t.LocalReads, NewRowsOnly: t.NewRowsOnly})
 		}
 	})
 }

@@ -81,6 +81,8 @@ type Table struct {
 	// NewRowsOnly loads no row at all. KeepFor is how long a stored entry then stays after its last write. 0 is forever.
 	NewRowsOnly bool
 	KeepFor     time.Duration
+	// LocalReads lets transactions read a table with OwnerDatabase from the view of their process.
+	LocalReads bool
 	// Where is the condition on its rows, if there is one.
 	Where string
 	// Omits says that the settings name columns which are left out.

@@ -125,6 +125,8 @@ type ReaderTable struct {
 	Space  string `json:"space"`
 	Owner  string `json:"owner"`
 	OnMiss bool   `json:"on_miss,omitempty"`
+	// LocalReads says that transactions may read the space from a view, without validation.
+	LocalReads bool `json:"local_reads,omitempty"`
 	// NewRowsOnly says that the space has only the rows that the grid has inserted.
 	NewRowsOnly bool `json:"new_rows_only,omitempty"`
 	// Follow says of a table that the grid writes that its entries get the changes of other writers.
