@@ -142,7 +142,7 @@ func (g *Grid) awaitRestored(ctx context.Context, name string) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, restoredWait)
 	defer cancel()
-	if err := g.WaitReader(limited, name); err != nil {
+	if _, err := g.awaitCaughtUp(limited, name); err != nil {
 		return &space.Error{
 			Code: space.CodeUnreachable, Detail: "the entries of a table that is left out may still have rejected writes: " + err.Error(),
 			Hint: "nothing was changed; repeat this when spacegrid reader wait succeeds, or force it",
@@ -193,11 +193,20 @@ func (g *Grid) Readers(ctx context.Context) ([]ReaderStatus, error) { return g.r
 // database has computed for the rows that the sink had written; call FlushSink first to cover all writes. If they are followed,
 // it is also what other writers have changed, and the transactions that were rejected have become jobs. Entries that cannot
 // become equal to their rows do not hold it up: ReaderStatus.Differences lists them afterwards. If no table is followed, the
-// same goes for a database that has been away for two seconds.
+// same goes for a database that has been away for two seconds. If a table has local reads, it then waits two seconds for their views.
 //
 // It also waits while the reader is failing. If ctx ends first, the error says what the reader is doing. It returns
 // ErrNotFound if there is no such reader.
 func (g *Grid) WaitReader(ctx context.Context, name string) error {
+	status, err := g.awaitCaughtUp(ctx, name)
+	if err != nil || !slices.ContainsFunc(status.Tables, func(t overview.ReaderTable) bool { return t.LocalReads }) {
+		return err
+	}
+	return awaitLocalViews(ctx, name)
+}
+
+// awaitCaughtUp is WaitReader without the wait for local views. It returns the reader's last status.
+func (g *Grid) awaitCaughtUp(ctx context.Context, name string) (ReaderStatus, error) {
 	var target, term, round uint64
 	reached := false // the target
 	last := ReaderStatus{State: overview.ReaderStarting}
@@ -207,9 +216,9 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 		switch {
 		case ctx.Err() != nil || errors.Is(err, ErrUnavailable):
 		case err != nil:
-			return err
+			return last, err
 		case at < 0:
-			return readers.NoReader(name)
+			return last, readers.NoReader(name)
 		default:
 			last = all[at]
 			rounds := overview.RoundsOf(&last)
@@ -225,11 +234,11 @@ func (g *Grid) WaitReader(ctx context.Context, name string) error {
 			}
 			stopped := slices.ContainsFunc(last.Differences, func(text string) bool { return strings.Contains(text, source.LostColumns) })
 			if reached = followed; (last.State == overview.ReaderLoaded || followed || stopped) && rounds.Done >= round {
-				return nil
+				return last, nil
 			}
 		}
 		if !backoff.Pause(ctx, operateRetryInterval) {
-			return fmt.Errorf("grid: reader %s is still %s: %w", name, last.Describe(), ctx.Err())
+			return last, fmt.Errorf("grid: reader %s is still %s: %w", name, last.Describe(), ctx.Err())
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // initHandle connects the operations that package client shares to the finished router.
 func (g *Grid) initHandle() {
-	g.host.EncodeError = g.encodeError
+	g.host.EncodeError, g.host.KeepLocalView = g.encodeError, g.keepLocalView
 	g.handle = handle.Handle{
 		Router: g.router, Snapshots: g.snapshots, Closed: &g.closed, Host: &g.host, Log: g.log,
 		Secured: g.gate != nil, Embedded: g.node != nil, Seal: g.seal,

@@ -60,6 +60,8 @@ type Tx struct {
 	order   []*txEntry          // in order of first access
 	spare   []txEntry           // preallocated for the next accesses
 	queries []txQuery
+	// viewed has the entries that were read by key from local views. They are not in the read set.
+	viewed map[txnKey]Entry
 	// imported has the checks and writes of a run on a worker, with their partitions in Home.
 	imported []space.Op
 	bytes    int
@@ -181,6 +183,8 @@ type txQuery struct {
 // committed, and its error is not returned. The queue does not wait for a run that takes longer than
 // 100 ms, or 800 ms in its retry. If 16,384 transactions are already queued, the read fails with
 // ErrLineFull.
+//
+// What f finds in a table that a unit of this process declares with LocalReads is not validated, and may be two seconds old.
 //
 // A transaction that only reads is retried on a snapshot of one moment, and then needs no validation.
 //
@@ -378,6 +382,9 @@ func validKey(key []byte) bool { return len(key) > 0 && len(key) <= space.MaxKey
 func (tx *Tx) readGiven(spaceName string, key []byte, versioned bool) (Entry, error) {
 	if tx.handler != nil && tx.broken == nil && !tx.source.forPort() && !validKey(key) {
 		return Entry{}, ErrNotFound
+	}
+	if e, found := tx.readLocal(spaceName, key); found {
+		return e, nil
 	}
 	return tx.read(spaceName, key, versioned)
 }

@@ -159,6 +159,9 @@ func (tx checkedTx) Definition(name string) (*space.Definition, error) {
 }
 
 func (tx checkedTx) Read(def *space.Definition, key []byte) (constraint.Entry, error) {
+	if e, found := tx.readLocal(def.Name, key); found {
+		return constraint.Entry{Key: e.Key, Fields: e.Value}, nil
+	}
 	key = private.Space.StoredKey(def, key)
 	if _, err := tx.read(def.Name, key, false); err != nil && !errors.Is(err, ErrNotFound) {
 		return constraint.Entry{}, err

@@ -57,6 +57,9 @@ func (tx *Tx) query(def *space.Definition, f Filter, one bool) ([]Entry, error) 
 	}
 	q := txQuery{def: def, space: def.ID, template: tmpl, condition: condition}
 	tx.examineSearch(&q, "")
+	if found := tx.searchLocal(&q, one); len(found) > 0 {
+		return found, nil
+	}
 	return tx.source.search(def, q, one)
 }
 

@@ -82,6 +82,9 @@ func (tx *Tx) querySorted(def *space.Definition, f Filter, o QueryOptions) ([]En
 	order.Sort.Limit = min(limit, space.MaxOps+2) // more than any transaction may touch, so a larger result fails and is not cut
 	q := &sortedTxQuery{txQuery{def: def, space: def.ID, template: template, condition: condition}, order, limit, o.AllowScan}
 	tx.examineSearch(&q.txQuery, order.Sort.By)
+	if found := tx.searchLocalSorted(q); len(found) > 0 {
+		return found, nil
+	}
 	return tx.source.searchSorted(q)
 }
 

@@ -281,6 +281,6 @@ func (s *gridSource) awaitCascades() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience) // without the user, who needs no right to the reader
 	defer cancel()
 	if reader := s.tx.verdict.reader.Reader; s.g.FlushSink(ctx, reader) == nil {
-		_ = s.g.WaitReader(ctx, reader)
+		_, _ = s.g.awaitCaughtUp(ctx, reader)
 	}
 }

@@ -175,5 +175,8 @@ func (u *Unit) closeViews() {
 	for _, v := range u.mu.views {
 		_ = v.Close() // only the last user of an eventual space can get an error, which is logged
 	}
-	u.mu.views = nil
+	for _, stop := range u.tables.localViews {
+		stop()
+	}
+	u.mu.views, u.tables.localViews = nil, nil
 }

@@ -76,6 +76,10 @@ type TableOptions struct {
 	// NoFollow keeps a table with GridOwns from being followed, which takes a replication slot. Its entries then do not get
 	// what other writers do to their rows.
 	NoFollow bool
+	// LocalReads keeps a view of a table with DatabaseOwns in every process of the unit. Transactions and foreign keys read it
+	// there, so the table adds no raft group to a commit. Such reads are not validated, and may lack the changes of the last two
+	// seconds. One that finds nothing is repeated as a validated read. It excludes OnMiss, and has no effect without a database.
+	LocalReads bool
 }
 
 // Table declares a space that has the rows of the table of the same name, in the database that the members' flag --database
@@ -114,7 +118,7 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 				Part: unittables.Part{Omit: slices.Clone(o.Omit), NewRowsOnly: o.NewRowsOnly, KeepFor: o.KeepFor},
 
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
-				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
+				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow, LocalReads: o.LocalReads,
 				Wait: u.config.WaitForDatabase && owner != DatabaseOwns, Accept: slices.Clone(u.config.AcceptConstraints),
 				Counters: slices.Clone(o.Counters), Bounds: slices.Clone(o.Bounds),
 			},
@@ -123,7 +127,11 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 			if err := open(tablemode.With(ctx), g, name, grid.SpaceOptions{}); err != nil {
 				return err
 			}
-			return u.awaitLoad(ctx, g, name)
+			err := u.awaitLoad(ctx, g, name)
+			if err == nil && o.LocalReads {
+				u.keepLocalView(ctx, g, name)
+			}
+			return err
 		})
 	})
 }
@@ -146,6 +154,8 @@ func (o *TableOptions) problem(owner Owner) string {
 		return "IDReserve is positive, and needs a table that the grid writes"
 	case o.NoFollow && owner != GridOwns:
 		return "NoFollow needs the owner GridOwns"
+	case o.LocalReads && (owner != DatabaseOwns || o.OnMiss):
+		return "LocalReads needs the owner DatabaseOwns, and excludes OnMiss"
 	}
 	if _, err := counter.NewSet(o.Counters, o.Bounds); err != nil {
 		return err.Error()
@@ -159,6 +169,8 @@ type tableParts struct {
 	opens    []func(context.Context, *grid.Grid) error
 	// presence is set by a deployment with a database. The unit's lock guards it.
 	presence *unittables.Presence
+	// localViews has a function that closes each view for local reads. The unit's lock guards it.
+	localViews []func()
 }
 
 // tableSetups returns the steps that connect and open the tables. They come before all others, which may use their spaces.

@@ -61,6 +61,31 @@ func (u *Unit) openingView(ctx context.Context, g *grid.Grid, name string) conte
 	})
 }
 
+// keepLocalView opens the view of a table with LocalReads. The unit works without it, so a failure is only logged.
+func (u *Unit) keepLocalView(ctx context.Context, g *grid.Grid, name string) {
+	u.mu.Lock()
+	hasDatabase := u.tables.presence != nil
+	u.mu.Unlock()
+	if !hasDatabase {
+		return
+	}
+	engine.Host(g).Deployments.Step(u.name, fmt.Sprintf("it loads the view of space %q", name))
+	log := cmp.Or(u.config.Logger, engine.Host(g).Logger(), slog.New(slog.DiscardHandler)).With("unit", u.name, "space", name)
+	failing := false
+	stop := engine.Host(g).KeepLocalView(ctx, name, func(err error) {
+		switch {
+		case err != nil && !failing:
+			log.Warn("a table with LocalReads has no view, so transactions validate their reads of it", "error", err)
+		case err == nil && failing:
+			log.Info("a table with LocalReads has its view again")
+		}
+		failing = err != nil
+	})
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.tables.localViews = append(u.tables.localViews, stop)
+}
+
 // explainDeniedView names the missing space, if that is why a view was denied. The rules of a worker let it read the space,
 // but not create it, and the refusal would advise granting that.
 func explainDeniedView(ctx context.Context, g *grid.Grid, name string, err error) error {

@@ -13,7 +13,8 @@
 // A stream cannot prove that it is current, because silence looks the same as an idle space. So a
 // view regularly asks how far the partitions have come, and leaders answer after a quorum check. Once
 // the view has reached those positions, it has every write that was acknowledged before it asked
-// (freshness.go). Reads also wait for the process's own writes (own_writes.go).
+// (freshness.go). Reads also wait for the process's own writes (own_writes.go). Transactions read some tables
+// from a view while its age is within a bound (local_reads.go).
 //
 // # Pending writes
 //

@@ -51,6 +51,8 @@ type Set struct {
 	table atomic.Pointer[Table]
 	mu    sync.Mutex // held while the table is replaced, and to add to wg
 
+	local localViews
+
 	clockOwned  atomic.Bool   // a goroutine keeps the member's clock set
 	clockSynced chan struct{} // closed when that has set it for the first time
 }

@@ -35,6 +35,7 @@ type readerTable struct {
 	IDReserve   int            `json:"id_reserve,omitempty"`
 	Wait        bool           `json:"wait,omitempty"`
 	Accept      []string       `json:"accept,omitempty"`
+	LocalReads  bool           `json:"local_reads,omitempty"`
 }
 
 type readerColumn struct {
@@ -59,7 +60,7 @@ func (k *Keeper) readerConfig(s *state) string {
 func (b *bound) inReader() readerTable {
 	t := readerTable{
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
-		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve,
+		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve, LocalReads: b.LocalReads,
 	}
 	t.Omit, t.Wait, t.Accept = b.Omitted, b.Wait, b.Accept
 	if b.OnMiss {

@@ -40,6 +40,7 @@ type Settings struct {
 	SQLColumns []string      `json:"sql_columns,omitempty"`
 	IDReserve  int           `json:"id_reserve,omitempty"`
 	NoFollow   bool          `json:"no_follow,omitempty"`
+	LocalReads bool          `json:"local_reads,omitempty"`
 	// Counters is nil in a declaration that leaves the counters and bounds as they are.
 	Counters []string `json:"counters,omitzero"`
 	Bounds   []string `json:"bounds,omitempty"`
@@ -51,7 +52,7 @@ func (s *Settings) writes() bool { return s.Owner != source.OwnerDatabase }
 
 func (s *Settings) equal(o *Settings) bool {
 	return s.same(&o.Part) && s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
-		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow &&
+		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow && s.LocalReads == o.LocalReads &&
 		slices.Equal(s.Counters, o.Counters) && slices.Equal(s.Bounds, o.Bounds) && s.Wait == o.Wait && slices.Equal(s.Accept, o.Accept)
 }
 
@@ -86,13 +87,19 @@ type Unit struct {
 	Publication string `json:"publication,omitempty"`
 }
 
-// checkLevel refuses counters and waits while a member of an earlier release may be the one that answers, since it would
+// checkLevel refuses counters, waits and local reads while a member of an earlier release may be the one that answers, since it would
 // ignore them.
 func (u *Unit) checkLevel(level space.Level) error {
 	if level < space.LevelIndexChecks && slices.ContainsFunc(u.Tables, func(t Table) bool { return t.Wait || len(t.Accept) > 0 }) {
 		return &space.Error{
 			Code: space.CodeInvalid, Hint: "run spacegrid upgrade finish, and then deploy this version",
 			Detail: fmt.Sprintf("WaitForDatabase and AcceptConstraints need level %d, and the grid is at %d", space.LevelIndexChecks, level),
+		}
+	}
+	if needed := private.Space.LevelLocalReads(); level < needed && slices.ContainsFunc(u.Tables, func(t Table) bool { return t.LocalReads }) {
+		return &space.Error{
+			Code: space.CodeInvalid, Hint: "run spacegrid upgrade finish, and then deploy this version",
+			Detail: fmt.Sprintf("LocalReads needs level %d, and the grid is at %d", needed, level),
 		}
 	}
 	at := slices.IndexFunc(u.Tables, func(t Table) bool { return len(t.Counters) > 0 })

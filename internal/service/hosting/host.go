@@ -20,6 +20,9 @@ type Host struct {
 	// EncodeError returns the code and the message under which an error of a function travels, unless it is transient: see
 	// package errcode. The grid sets it when it opens.
 	EncodeError func(err error) (code, message string)
+	// KeepLocalView lets the handle's transactions read a table with local reads from a view, until stop is called. It blocks
+	// while that loads, for up to ten seconds. report gets nil when the view opens, and otherwise why there is none. The grid sets it too.
+	KeepLocalView func(ctx context.Context, space string, report func(error)) (stop func())
 
 	dispatcher *dispatch.Dispatcher
 	broker     pubsub.Broker
