@@ -65,7 +65,7 @@ func keysAcross(r *Router, prefix string) (keys []string) {
 }
 
 // A transaction across groups is three commands: its parts in the home's group are not prepared, and later decisions settle
-// it. Concurrent transactions share requests, and one that conflicts aborts alone.
+// it. Concurrent transactions share requests, and one that conflicts aborts alone. A refused prepare needs no abort.
 func TestTransactionsAcrossGroupsShareTheirPhases(t *testing.T) {
 	const callers, each = 32, 10
 	inRig(t, 1, NodeConfig{Groups: 2, Partitions: 4}, func(t *testing.T, g *rig, own *Router) {
@@ -93,7 +93,7 @@ func TestTransactionsAcrossGroupsShareTheirPhases(t *testing.T) {
 		}
 		wg.Wait()
 		const txns = callers * each
-		if counts.prepares.Load() != txns || counts.finishes.Load() != txns || counts.decisions.Load() != txns-each || counts.settles.Load() > callers || counts.requests.Load() > txns/2 {
+		if counts.prepares.Load() != txns || counts.finishes.Load() != txns-each || counts.decisions.Load() != txns-each || counts.settles.Load() > callers || counts.requests.Load() > txns/2 {
 			t.Errorf("%d transactions took %d prepares, %d decisions, %d finishes and %d settles, in %d requests", txns,
 				counts.prepares.Load(), counts.decisions.Load(), counts.finishes.Load(), counts.settles.Load(), counts.requests.Load())
 		}
