@@ -221,12 +221,13 @@ func TestLocalReadsOnAWorker(t *testing.T) {
 	gone := 10
 	s.await("the sale of an article that SQL deletes meanwhile", func() bool {
 		gone++
-		return nil == w.Grid().Transact(ctx, func(tx *grid.Tx) error {
+		err := w.Grid().Transact(ctx, func(tx *grid.Tx) error {
 			_, err := w.articles.In(tx).Read(gone)
 			s.sql(fmt.Sprint("DELETE FROM articles WHERE id = ", gone))
 			s.await("the article has gone", func() bool { return !exists(gone) })
 			return errors.Join(err, sell(tx, "refused", int64(gone)))
 		})
+		return err == nil
 	})
 	must(t, w.Grid().Transact(ctx, func(tx *grid.Tx) error { return sell(tx, "stored", 1) }))
 	s.await("the payment of the later sale", func() bool { _, ok := paid.Load("stored"); return ok })
