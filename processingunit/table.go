@@ -85,6 +85,9 @@ type TableOptions struct {
 // and constraints would. The deployment fails with grid.ErrInvalid if T does not fit the table, and lists what to change. It
 // blocks until the table is loaded, which needs the database only the first time.
 //
+// If a key field of T has the tag option routing, rows with the same value in it share a partition. So do the searches, unique
+// values and foreign keys that include it. That needs level 25, and cannot change once the table is loaded.
+//
 // With --database none, as under spacegrid dev, and in package gridtest, it is an ordinary space with the constraints that
 // T's tags declare, and takes writes whoever owns it.
 func Table[T any](u *Unit, name string, owner Owner) *grid.Space[T] {
@@ -108,15 +111,16 @@ func (u *Unit) addTable(s any, row reflect.Type, name string, owner Owner, o Tab
 		if len(u.tables.declared) == 0 {
 			u.mu.rules = append(u.mu.rules, unittables.WorkerRules(u.name)...)
 		}
+		described := tablefit.Describe(row)
 		u.tables.declared = append(u.tables.declared, unittables.Table{
-			Struct: tablefit.Describe(row),
+			Struct: described,
 			Settings: unittables.Settings{
 				Part: unittables.Part{Omit: slices.Clone(o.Omit), NewRowsOnly: o.NewRowsOnly, KeepFor: o.KeepFor},
 
 				Table: cmp.Or(o.Table, name), Space: name, Owner: readerOwners[owner], Where: o.Where, OnMiss: o.OnMiss, Lease: o.Lease,
 				SQLColumns: slices.Clone(o.SQLColumns), IDReserve: o.IDReserve, NoFollow: o.NoFollow,
 				Wait: u.config.WaitForDatabase && owner != DatabaseOwns, Accept: slices.Clone(u.config.AcceptConstraints),
-				Counters: slices.Clone(o.Counters), Bounds: slices.Clone(o.Bounds),
+				Counters: slices.Clone(o.Counters), Bounds: slices.Clone(o.Bounds), Routing: described.Routing(),
 			},
 		})
 		u.tables.opens = append(u.tables.opens, func(ctx context.Context, g *grid.Grid) error {

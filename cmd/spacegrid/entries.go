@@ -172,7 +172,7 @@ func findKey(ctx context.Context, g *grid.Grid, def *space.Definition, op *space
 	}
 	ids, err := g.NextIDs(ctx, def.Name, 1)
 	if err == nil {
-		declared.SetID(op, ids[0])
+		declared.SetID(def, op, ids[0])
 	}
 	return err
 }

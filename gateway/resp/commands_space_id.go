@@ -18,7 +18,7 @@ func spaceWriteWithID(cs *connState, def *space.Definition, op space.Op) {
 		cs.fail(err)
 		return
 	}
-	declared.SetID(&op, ids[0])
+	declared.SetID(def, &op, ids[0])
 	r, err := cs.runSpaceOp(op)
 	if err != nil {
 		cs.fail(err)

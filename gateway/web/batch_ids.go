@@ -15,7 +15,7 @@ func (s *Server) writeWithID(w http.ResponseWriter, r *http.Request, def *space.
 	if err != nil {
 		return err
 	}
-	declared.SetID(&op, ids[0])
+	declared.SetID(def, &op, ids[0])
 	id := idempotentOf(r)
 	if id == nil {
 		return s.writeOne(w, r, def, op)
@@ -38,7 +38,7 @@ func (s *Server) drawIDs(ctx context.Context, def *space.Definition, ops []space
 	ids, err := s.grid.NextIDs(ctx, def.Name, len(keyless))
 	for n, i := range keyless {
 		if errs[i] = err; err == nil {
-			declared.SetID(&ops[i], ids[n])
+			declared.SetID(def, &ops[i], ids[n])
 		}
 	}
 }

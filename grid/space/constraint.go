@@ -89,7 +89,8 @@ type Constraint struct {
 	// Length is the limit of a MaxLength.
 	Length int
 	// Parent names the space to which a ForeignKey refers. ParentFields are its key fields in their order, which is
-	// the default, or the Fields of one of its Unique constraints that has no Condition.
+	// the default, or the Fields of one of its Unique constraints that has no Condition. From level 25 on, the key of a
+	// space with a routing field counts too: that field, followed by the key fields.
 	Parent       string
 	ParentFields []string
 	OnDelete     DeleteAction

@@ -221,7 +221,7 @@ func (p *Partition) checkMark(sp *entries, o *Op) Code {
 	case sp.def.outdatedMark(o.Target):
 		return CodeConflict
 	}
-	return OK
+	return p.checkRoutedMark(&sp.def, o.Target)
 }
 
 // probeConstraints returns a read that fails with CodeLocked until a partition enforces the constraints of d for every

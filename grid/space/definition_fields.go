@@ -105,6 +105,8 @@ func (d *Definition) Level() Level {
 		return levelWide
 	case !d.Source.waits.IsZero():
 		return LevelIndexChecks
+	case d.isRoutedTable():
+		return levelRoutedTables
 	case d.Source.newRows:
 		return levelNewRows
 	case !d.Source.counters.IsZero():

@@ -46,6 +46,16 @@ func (privateAPI) AddAliases(d *Definition, list []Alias)        { d.addAliases(
 func (privateAPI) KeyNames(d *Definition) []string               { return d.keyNames() }
 func (privateAPI) StoredKey(d *Definition, key []byte) []byte    { return d.storedKey(key) }
 
+// Routed tables.
+
+func (privateAPI) LevelRoutedTables() Level                            { return levelRoutedTables }
+func (privateAPI) IsRoutedTable(d *Definition) bool                    { return d.isRoutedTable() }
+func (privateAPI) IdentifyingNames(d *Definition) []string             { return d.identifyingNames() }
+func (privateAPI) ReferredKey(d *Definition, fields []string) []string { return d.referredKey(fields) }
+func (privateAPI) RoutedKey(d *Definition, routing, own []byte) []byte {
+	return d.routedKey(routing, own)
+}
+
 // Types of SQL, and fields that are marked as columns.
 
 func (privateAPI) HasSQLTypes(d *Definition) bool                   { return d.hasSQLTypes() }

@@ -14,7 +14,7 @@ import (
 // fieldWaits is the numbered field of a definition that has Source.waits.
 const fieldWaits = 60
 
-// markNumberBits is the part of a mark that has the constraintNumber.
+// markNumberBits is the part of a mark that has the constraintNumber, and routedMark.
 const markNumberBits = 64 - waitrule.DigestBits
 
 // appendWaits appends the numbered field for the rules, if there are any.
@@ -34,13 +34,17 @@ func readWaits(from *decoder) waitrule.Set {
 
 // writeMark returns the Op.Target of a write that a transaction has checked against d.
 func (d *Definition) writeMark() uint64 {
-	return uint64(d.Source.waits.Digest())<<markNumberBits | d.constraintNumber()
+	mark := uint64(d.Source.waits.Digest())<<markNumberBits | d.constraintNumber()
+	if d.isRoutedTable() {
+		mark |= routedMark
+	}
+	return mark
 }
 
 // outdatedMark reports whether a transaction has lacked one of the constraints of d, or has had other rules for waiting.
 func (d *Definition) outdatedMark(mark uint64) bool {
 	waits := d.Source.waits
-	return mark&(1<<markNumberBits-1) < d.constraintNumber() || !waits.IsZero() && mark>>markNumberBits != uint64(waits.Digest())
+	return mark&(routedMark-1) < d.constraintNumber() || !waits.IsZero() && mark>>markNumberBits != uint64(waits.Digest())
 }
 
 // mayWait reports whether an operation might be a write that waits for the database.

@@ -71,7 +71,7 @@ func (db *database) Check(ctx context.Context) (string, []source.Description, er
 		}
 		c := t.resolved()
 		def := t.codec.Definition(c.Space)
-		d := source.Description{Key: def.Key, KeyColumns: c.Key, Fields: def.Fields, Indexes: c.spaceIndexes()}
+		d := source.Description{Key: def.Key, KeyColumns: t.codec.SpelledColumns(), Fields: def.Fields, Indexes: c.spaceIndexes()}
 		for _, column := range t.codec.Columns {
 			if column.Type.IsUUID() && column.Name != def.Key {
 				d.UUIDs = append(d.UUIDs, column.Name)

@@ -59,6 +59,8 @@ type tableConfig struct {
 	// Wait has a write wait for the database if only that checks a constraint about it, unless Accept names the constraint.
 	Wait   bool     `yaml:"wait,omitempty"` // implies Constraints
 	Accept []string `yaml:"accept,flow,omitempty"`
+	// Routing names a column of the key. Rows with the same value in it share a partition.
+	Routing string `yaml:"routing,omitempty"`
 	// Omit names columns that are neither read nor written.
 	Omit []string `yaml:"omit,flow,omitempty"`
 	// KeepFor is how long a stored entry stays in memory after its last write, with load: new-rows. 0 is forever.

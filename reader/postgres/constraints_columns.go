@@ -151,13 +151,14 @@ func (t *constrainedTable) whyMayNotGenerate(c *pgtable.Column) string {
 // keyRule returns the rule for a key that is not spelled from fields, or nil if there is none.
 func (t *constrainedTable) keyRule(name string) *sqlrule.Rule {
 	var types []string
-	for _, column := range t.keyColumns() {
+	columns := t.codec.IdentifyingColumns()
+	for _, column := range columns {
 		rule := t.codec.Table.Column(column).Type.Rule()
 		if types = append(types, rule); !sqlrule.InKeys(rule) {
 			return nil
 		}
 	}
-	return &sqlrule.Rule{Kind: sqlrule.Key, Name: name, Fields: t.keyColumns(), Text: strings.Join(types, " ")}
+	return &sqlrule.Rule{Kind: sqlrule.Key, Name: name, Fields: columns, Text: because(t.Routing != "", sqlrule.TagPrefix) + strings.Join(types, " ")}
 }
 
 // filterOperand describes a column for a translation to a filter.
@@ -175,7 +176,7 @@ func (t *constrainedTable) ruleOperand(name string) (pgexpr.Operand, error) {
 	if why := t.whyNeverKnown(name); why != "" {
 		return pgexpr.Operand{}, errors.New(why)
 	}
-	if slices.Contains(t.keyColumns(), name) && !t.codec.KeyIsFields() && t.keyRule("") == nil {
+	if t.whyNoField(name) != "" && t.keyRule("") == nil {
 		return pgexpr.Operand{}, fmt.Errorf("the grid cannot tell column %s from a key", name)
 	}
 	return t.anyOperand(name)
@@ -222,7 +223,7 @@ func (t *constrainedTable) whyNeverKnown(name string) string {
 }
 
 func (t *constrainedTable) whyNoField(name string) string {
-	return because(slices.Contains(t.keyColumns(), name) && !t.codec.KeyIsFields(), fmt.Sprintf("the grid cannot tell column %s from a key", name))
+	return because(slices.Contains(t.codec.SpelledColumns(), name) && !t.codec.KeyIsFields(), fmt.Sprintf("the grid cannot tell column %s from a key", name))
 }
 
 // whyAwaited is about a column that the database fills if a write leaves it out.

@@ -80,8 +80,8 @@ func decide(c *pgtable.Constraints, tables []*table, assumed bool) []source.Tabl
 		for j := range t.codec.Table.Columns {
 			decided[i].Columns = append(decided[i].Columns, t.codec.Table.Columns[j].Name)
 		}
-		if len(t.codec.Key) > 1 && t.codec.KeyIsFields() && (t.checked || len(t.referred) > 0) {
-			decided[i].KeyFields = t.keyColumns()
+		if spelled := t.codec.SpelledColumns(); len(spelled) > 1 && t.codec.KeyIsFields() && (t.checked || len(t.referred) > 0) {
+			decided[i].KeyFields = spelled
 		}
 	}
 	return decided
@@ -146,7 +146,7 @@ func (t *constrainedTable) addForeignKey(k *pgtable.ForeignKeyFacts, parent *con
 		x := parent.index(k.Index)
 		order := x.Columns()
 		if parent.isKey(x) {
-			order = parent.keyColumns()
+			order = parent.codec.IdentifyingColumns()
 		}
 		action := map[pgtable.Action]space.DeleteAction{pgtable.Cascade: space.Cascade, pgtable.SetNull: space.SetNull}[k.OnDelete]
 		c.Rule = &space.Constraint{Name: k.Name, Kind: space.ForeignKey, Parent: parent.Space, ParentFields: order, OnDelete: action}

@@ -108,6 +108,7 @@ func (c *config) checkAlteration(previous *config) error {
 		}
 		fixed("owner", t.Owner != old.Owner)
 		fixed("key", !slices.Equal(t.Key, old.Key))
+		fixed("routing", t.Routing != old.Routing)
 		fixed("load", (t.Load == loadOnMiss) != (old.Load == loadOnMiss) || t.newRowsOnly() != old.newRowsOnly())
 		// With a first or a last where, the constraints that span rows would change before the entries have.
 		moves := t.Follow && old.Follow && t.Where != "" && old.Where != ""

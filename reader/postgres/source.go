@@ -73,7 +73,7 @@ func listTables(text string) ([]source.Table, error) {
 	tables := make([]source.Table, len(c.Tables))
 	for i, t := range c.Tables {
 		tables[i] = source.Table{Name: t.Table, Space: t.Space, Owner: t.Owner, OnMiss: t.Load == loadOnMiss, Lease: t.Lease, Follow: t.Follow, Constraints: t.Constraints}
-		tables[i].Where, tables[i].Wait, tables[i].Accept = t.Where, t.Wait, t.Accept
+		tables[i].Where, tables[i].Wait, tables[i].Accept, tables[i].Routing = t.Where, t.Wait, t.Accept, t.Routing
 		tables[i].Omits, tables[i].NewRowsOnly, tables[i].KeepFor = len(t.Omit) > 0, t.newRowsOnly(), t.KeepFor
 		if t.shared() {
 			tables[i].Owner, tables[i].Shared, tables[i].Counters = source.OwnerGrid, true, t.counters

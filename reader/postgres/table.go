@@ -52,7 +52,10 @@ func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, 
 	if err := described.CheckIsTable(); err != nil {
 		return nil, err
 	}
-	options := pgtable.Options{Key: c.Key}
+	if err := c.checkRouting(described); err != nil {
+		return nil, err
+	}
+	options := pgtable.Options{Key: c.Key, Routing: c.Routing, UntaggedKeys: true}
 	for _, want := range c.Columns {
 		switch got := described.Column(want.Name); {
 		case got == nil:
@@ -77,6 +80,21 @@ func newTable(ctx context.Context, q pgtable.Querier, described *pgtable.Table, 
 		p.add(t.checkReplicable(ctx, q))
 	}
 	return t, p.err()
+}
+
+// checkRouting refuses a routing column that the table cannot have.
+func (t *tableConfig) checkRouting(described *pgtable.Table) error {
+	key := t.Key
+	if len(key) == 0 {
+		key = described.Key()
+	}
+	if t.Routing == "" || len(key) == 0 { // the codec reports a missing key
+		return nil
+	}
+	if why := described.WhyNoRouting(key, t.Routing); why != "" {
+		return fmt.Errorf("%s cannot be routed: %s; route it by another column of its key, or not at all", described, why)
+	}
+	return nil
 }
 
 func (t *table) checkReplicable(ctx context.Context, q pgtable.Querier) error {

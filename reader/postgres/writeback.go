@@ -16,6 +16,7 @@ type sinkMapping struct {
 	Table    string       `yaml:"table"`
 	Existing bool         `yaml:"existing"`
 	Key      []string     `yaml:"key,flow,omitempty"`
+	Routing  string       `yaml:"routing,omitempty"`
 	Columns  []sinkColumn `yaml:"columns,flow,omitempty"`
 	Omit     []string     `yaml:"omit,flow,omitempty"`
 	NewRows  bool         `yaml:"new_rows,omitempty"`
@@ -43,7 +44,7 @@ func writeBack(text string) (kind, settings string, err error) {
 			continue
 		}
 		m := sinkMapping{Space: t.Space, Table: t.Table, Existing: true, Key: t.Key, Follow: t.Follow, Shared: t.shared(), SQLColumns: t.SQLColumns}
-		m.Counters, m.Bounds = t.Counters, t.Bounds
+		m.Counters, m.Bounds, m.Routing = t.Counters, t.Bounds, t.Routing
 		for _, column := range t.Columns {
 			m.Columns = append(m.Columns, sinkColumn{column.Name})
 		}

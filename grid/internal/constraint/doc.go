@@ -15,4 +15,9 @@
 // # Foreign keys
 //
 // The write of a child reads its parent. The removal of a parent searches its children, in all partitions.
+//
+// # Routed tables
+//
+// A constraint that includes the routing column stays in one partition. Its reservations have that value as their {tag}, a parent is
+// read by its tagged key, and the search for children fixes the routing field.
 package constraint

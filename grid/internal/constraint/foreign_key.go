@@ -65,7 +65,7 @@ func ParentFields(parent, child *space.Definition, rule *space.Constraint) []str
 	case len(rule.ParentFields) > 0: // the parent's definition is a moment older than the child's
 		return rule.ParentFields
 	}
-	return private.Space.KeyNames(parent)
+	return private.Space.ReferredKey(parent, rule.Fields)
 }
 
 // ParentKey returns the key of the entry to which a child's fields refer, or nil if that is found by a unique constraint.
@@ -100,10 +100,23 @@ func keyOf(def *space.Definition, fields []string, values [][]byte) []byte {
 		}
 		parts[i] = part
 	}
-	if key := compositekey.Join(parts); len(key) > 0 && len(key) <= space.MaxKeyBytes {
+	if key := joinKey(def, fields, parts); len(key) > 0 && len(key) <= space.MaxKeyBytes {
 		return key
 	}
 	return nil
+}
+
+// joinKey returns the key that has a part for each of the fields that identify an entry.
+func joinKey(def *space.Definition, fields []string, parts [][]byte) []byte {
+	at := slices.Index(fields, def.Routing)
+	if at < 0 {
+		return compositekey.Join(parts)
+	}
+	routing := parts[at]
+	if !slices.Contains(private.Space.KeyNames(def), def.Routing) {
+		parts = slices.Delete(parts, at, at+1)
+	}
+	return private.Space.RoutedKey(def, routing, compositekey.Join(parts))
 }
 
 // hasValues compares values, and not only keys: the removal of a parent with the number 5 would not find a child with the text "5".

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/grid/space/predicate"
+	"github.com/spacegrid/spacegrid/internal/encoding/compositekey"
 	"github.com/spacegrid/spacegrid/internal/encoding/decimal"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
@@ -21,6 +22,9 @@ import (
 
 // hashBytes is the length of a value's hash in the key of its reservation. Two values with one hash would count as equal.
 const hashBytes = 18
+
+// maxTagBytes is the longest routing value that fits into the key of a reservation, beside the space's ID and the hash.
+const maxTagBytes = space.MaxKeyBytes - 64
 
 // conditions are the parsed conditions of a space's constraints, with what they were made from.
 type conditions struct {
@@ -90,7 +94,8 @@ func Reservation(def *space.Definition, u *space.Constraint, fields []byte) []by
 }
 
 // reservationOf returns the key for values in the order of u.Fields. It begins with the space's ID and a colon, which tells
-// whose rights apply to it.
+// whose rights apply to it. In a routed table, a routing value among them follows as the {tag}, so the reservation shares the
+// partition of its holder.
 func reservationOf(def *space.Definition, u *space.Constraint, values [][]byte) []byte {
 	text := binary.AppendUvarint(make([]byte, 0, 128), uint64(len(u.Name)))
 	text = append(text, u.Name...)
@@ -99,7 +104,20 @@ func reservationOf(def *space.Definition, u *space.Constraint, values [][]byte) 
 	}
 	sum := sha256.Sum256(text)
 	key := append(strconv.AppendUint(make([]byte, 0, 40), uint64(def.ID), 10), ':')
-	return base64.RawURLEncoding.AppendEncode(key, sum[:hashBytes])
+	return base64.RawURLEncoding.AppendEncode(appendTag(key, def, u, values), sum[:hashBytes])
+}
+
+// appendTag appends the {tag} of a reservation, if it has one.
+func appendTag(key []byte, def *space.Definition, u *space.Constraint, values [][]byte) []byte {
+	at := slices.Index(u.Fields, def.Routing)
+	if at < 0 || !private.Space.IsRoutedTable(def) {
+		return key
+	}
+	tag, _ := compositekey.Part(normalized(def, def.Routing, values[at]))
+	if len(tag) == 0 || len(tag) > maxTagBytes {
+		return key
+	}
+	return append(append(append(key, '{'), tag...), '}')
 }
 
 // valuesOf returns the named top-level fields, with null for an absent one, and whether none is null.

@@ -152,7 +152,7 @@ func (d *draft) linkConstraints(before *State, command Command) Reply {
 	if unchanged || command.kind() == kindVerifyConstraint {
 		return Reply{}
 	}
-	references, problem := d.references()
+	references, problem := d.references(d.Level >= private.Space.LevelRoutedTables() || !before.Formed())
 	for i := 0; i < len(d.Spaces) && problem == ""; i++ {
 		if def := &d.Spaces[i]; len(def.Constraints)+len(references[def.Name]) > 0 {
 			problem = d.linkSpace(i, before, references[def.Name])
@@ -168,8 +168,8 @@ func (d *draft) linkConstraints(before *State, command Command) Reply {
 }
 
 // references returns the Referenced entries of all spaces, by their names. A foreign key of a reader's table that the grid
-// cannot keep has none, and is left to the database.
-func (d *draft) references() (byParent map[string][]space.Constraint, problem string) {
+// cannot keep has none, and is left to the database. routedKeys allows references to the key of a routed space.
+func (d *draft) references(routedKeys bool) (byParent map[string][]space.Constraint, problem string) {
 	for i := range d.Spaces {
 		child := &d.Spaces[i]
 		for _, c := range child.Constraints {
@@ -177,7 +177,7 @@ func (d *draft) references() (byParent map[string][]space.Constraint, problem st
 			if c.Kind != space.ForeignKey || !exists {
 				continue
 			}
-			fields, why := referencedFields(parent, &c)
+			fields, why := referencedFields(parent, &c, routedKeys)
 			switch {
 			case why != "" && child.Source.Number == 0:
 				return nil, fmt.Sprintf("foreign key %q of space %q cannot refer to space %q, which %s", c.Name, child.Name, parent.Name, why)
@@ -195,14 +195,19 @@ func (d *draft) references() (byParent map[string][]space.Constraint, problem st
 }
 
 // referencedFields returns the fields of a parent to which a foreign key refers, or why it cannot.
-func referencedFields(parent *space.Definition, c *space.Constraint) (fields []string, problem string) {
+func referencedFields(parent *space.Definition, c *space.Constraint, routedKeys bool) (fields []string, problem string) {
 	if fields = c.ParentFields; len(fields) == 0 {
-		fields = private.Space.KeyNames(parent)
+		fields = private.Space.ReferredKey(parent, c.Fields)
+	}
+	isRoutedKey := parent.Routing != "" && slices.Equal(fields, private.Space.IdentifyingNames(parent))
+	addsRouting := len(c.ParentFields) == 0 && len(fields) > len(private.Space.KeyNames(parent))
+	if isRoutedKey && !routedKeys && (addsRouting || private.Space.UniqueOn(parent, fields) == nil) {
+		return nil, fmt.Sprintf("has a routing field, so that a reference to its key needs level %d", private.Space.LevelRoutedTables())
 	}
 	// The space of a table has no key fields if its key has several columns and its reader sets no constraints.
 	isKey := parent.Routing == "" && (slices.Equal(fields, private.Space.KeyNames(parent)) || parent.Source.Number != 0 && private.Space.KeyNames(parent) == nil)
 	switch {
-	case len(fields) != len(c.Fields) || !isKey && private.Space.UniqueOn(parent, fields) == nil:
+	case len(fields) != len(c.Fields) || !isKey && !isRoutedKey && private.Space.UniqueOn(parent, fields) == nil:
 		return nil, "has neither a key nor a unique constraint with such fields"
 	case parent.Lease > 0, parent.MemoryLimit > 0, parent.MaxAttempts > 0, parent.Source.OnMiss, parent.Mode == space.Eventual:
 		return nil, "loses entries by itself: it has a lease, a memory limit or a limit on attempts, loads on a miss, or is eventual"

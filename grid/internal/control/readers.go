@@ -187,8 +187,10 @@ func (d *draft) bindSpace(def *space.Definition) Reply {
 		problem = fmt.Sprintf("belongs to reader %q", old.Source.Reader)
 	case old.Shape == space.ShapeBytes:
 		problem = "holds bytes, not fields"
+	case old.Routing != def.Routing && old.Routing == "":
+		problem = fmt.Sprintf("has no routing field, and its table is routed by %s; use another space, or drop it and let the reader create it", def.Routing)
 	case old.Routing != def.Routing:
-		problem = "has a routing field, and a reader routes by the key alone; use another space, or import the table and add a sink"
+		problem = fmt.Sprintf("has a routing field, %s, by which its table is not routed; give the table that routing, or use another space", old.Routing)
 	case old.Key != "" && old.Key != def.Key:
 		problem = fmt.Sprintf("takes its keys from other fields than the table: from %s; use another space, or let the reader create it", old.Key)
 	case old.Together:

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // KindDeclared is the Kind of a placeholder for a reader that cannot be added yet, from space.LevelSharedTables on. Its Config
@@ -53,6 +54,10 @@ func (d *draft) bindDeclared(name string) {
 	def, exists := d.Space(name)
 	if state, ok := d.Space(readerSpace); exists && ok {
 		source := space.Source{Reader: d.Readers[i].Name, Number: d.Readers[i].Number, State: state.ID, OnMiss: def.MemoryLimit > 0}
-		d.bindSpace(&space.Definition{Name: name, Key: def.Key, Source: source})
+		bound := space.Definition{Name: name, Key: def.Key, Source: source}
+		if d.Level >= private.Space.LevelRoutedTables() {
+			bound.Routing = def.Routing
+		}
+		d.bindSpace(&bound)
 	}
 }

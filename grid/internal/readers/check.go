@@ -70,7 +70,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	if level := m.router.State().Level; level < private.Space.LevelCounters() && slices.ContainsFunc(db.tables, func(t source.Table) bool { return !t.Counters.IsZero() }) {
 		return nil, invalid(fmt.Errorf("counters need level %d, and the grid is at %d (spacegrid upgrade finish)", private.Space.LevelCounters(), level))
 	}
-	if err := m.checkPartLevel(db.tables, &old); err != nil {
+	if err := cmp.Or(m.checkPartLevel(db.tables, &old), checkRoutingLevel(db.tables, m.router.State().Level)); err != nil {
 		return nil, invalid(err)
 	}
 	config, described, err := db.Check(ctx)
@@ -86,7 +86,7 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 	for i, t := range db.tables {
 		d := &described[i]
 		def := space.Definition{
-			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Indexes: d.Indexes, Lease: t.Lease,
+			Name: t.Space, Shape: space.ShapeFields, Key: d.Key, Routing: t.Routing, Indexes: d.Indexes, Lease: t.Lease,
 			Fields: declared.AtLevel(declared.FitDerived(d.Fields, level), level),
 			Source: space.Source{ReadOnly: t.Owner == source.OwnerDatabase, OnMiss: t.OnMiss, Limits: d.Limits},
 		}
@@ -119,6 +119,15 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 		m.keepSinkSettings(c, &old)
 	}
 	return c, nil
+}
+
+// checkRoutingLevel refuses a routed table while members of an earlier release may have to serve it.
+func checkRoutingLevel(tables []source.Table, level space.Level) error {
+	at := slices.IndexFunc(tables, func(t source.Table) bool { return t.Routing != "" })
+	if needed := private.Space.LevelRoutedTables(); at >= 0 && level < needed {
+		return fmt.Errorf("the routing of table %s needs level %d, and the grid is at %d (spacegrid upgrade finish)", tables[at].Name, needed, level)
+	}
+	return nil
 }
 
 // checkLimits refuses the limits of a table's columns if they take more room than a definition has for them at a level.

@@ -93,7 +93,7 @@ func leadingParents(state *cluster.State, def *space.Definition) (keys []space.C
 		}
 		unique := func(u space.Constraint) bool { return u.Kind == space.Unique && within(u.Fields) }
 		parent, ok := state.Space(c.Parent)
-		if ok && c.Kind == space.ForeignKey && private.Space.NewRowsOnly(&parent.Source) && (within(private.Space.KeyNames(def)) || slices.ContainsFunc(def.Constraints, unique)) {
+		if ok && c.Kind == space.ForeignKey && private.Space.NewRowsOnly(&parent.Source) && (within(private.Space.IdentifyingNames(def)) || slices.ContainsFunc(def.Constraints, unique)) {
 			keys = append(keys, c)
 		}
 	}

@@ -30,7 +30,12 @@ func NewCodec(t reflect.Type) (Codec, error) {
 
 // entryKey returns the key of v, whose encoding is value.
 func (c *Codec) entryKey(def *space.Definition, v any, value []byte) ([]byte, error) {
-	if !c.composite() {
+	switch table := private.Space.IsRoutedTable(def); {
+	case table && c.composite():
+		return c.spell(def, value)
+	case table:
+		return declared.TableKeyIn(def, keyOf(reflect.ValueOf(v).Elem().Field(c.key)), value)
+	case !c.composite():
 		return declared.Route(def, c.KeyOf(v), value), nil
 	}
 	key, err := c.spell(def, value)

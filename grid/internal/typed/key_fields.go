@@ -121,6 +121,9 @@ func (l *Layout) spell(def *space.Definition, fields []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if private.Space.IsRoutedTable(def) {
+		return declared.TableKeyIn(def, key, fields)
+	}
 	return l.routed(key, fields)
 }
 
@@ -137,13 +140,19 @@ func (l *Layout) routed(key, fields []byte) ([]byte, error) {
 // KeyArgument resolves the key of a call for the space def: a T, a pointer to one, or [Keys]. It returns what [Key]
 // accepts, and leaves other keys as they are.
 func (c *Codec) KeyArgument(def *space.Definition, key any) any {
+	if def.Routing != "" && def.Routing == def.Key {
+		key = routedByItself(key)
+	}
 	switch k := key.(type) {
 	case string, []byte:
 		return key
 	case Keys:
 		return c.keyOfValues(def, k)
 	case RoutedKey:
-		return RoutedKey{Routing: k.Routing, Key: c.routedPart(def, k.Key)}
+		if k.Key = c.routedPart(def, k.Key); private.Space.IsRoutedTable(def) {
+			return tableKey(def, k)
+		}
+		return k
 	}
 
 	switch t := reflect.TypeOf(key); {
@@ -159,6 +168,18 @@ func (c *Codec) KeyArgument(def *space.Definition, key any) any {
 	return key
 }
 
+// routedByItself makes a RoutedKey of the value of a key field that is also the routing field. A stored key stays as it is, since
+// no such value has a closing brace.
+func routedByItself(key any) any {
+	if values, ok := key.(Keys); ok && len(values) == 1 {
+		key = values[0]
+	}
+	if v := reflect.ValueOf(key); !v.IsValid() || !keyable(v.Type()) || tagged(keyOf(v)) {
+		return key
+	}
+	return RoutedKey{Routing: key, Key: key}
+}
+
 // routedPart resolves the Key of a RoutedKey, which lacks the routing field.
 func (c *Codec) routedPart(def *space.Definition, key any) any {
 	if values, ok := key.(Keys); ok && len(values) == len(c.keyParts) {
@@ -172,8 +193,21 @@ func (c *Codec) routedPart(def *space.Definition, key any) any {
 	return key
 }
 
+// tableKey spells a RoutedKey for a routed table.
+func tableKey(def *space.Definition, k RoutedKey) spelledKey {
+	routing, err := Key(k.Routing)
+	if err != nil {
+		return spelledKey{err: err}
+	}
+	key, err := Key(k.Key)
+	if err == nil {
+		key, err = declared.TableKey(def, routing, key)
+	}
+	return spelledKey{key, err}
+}
+
 func (c *Codec) keyOfStruct(def *space.Definition, v any) any {
-	if !c.composite() && def.Routing == c.routingName {
+	if !c.composite() && def.Routing == c.routingName && !private.Space.IsRoutedTable(def) {
 		return c.KeyOf(v)
 	}
 	value, err := c.marshal(v)

@@ -1,6 +1,7 @@
 package unittables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,8 @@ func Join(ctx context.Context, g *grid.Grid, u Unit, worker bool, waiting func(w
 	if ordinary || err != nil {
 		return nil, err
 	}
-	if err := u.checkLevel(engine.Router(g).State().Level); err != nil {
+	level := engine.Router(g).State().Level
+	if err := cmp.Or(u.checkLevel(level), u.checkRoutingLevel(level)); err != nil {
 		return nil, err
 	}
 	if err = p.awaitAnswer(ctx, waiting); err == nil {

@@ -18,6 +18,7 @@ type readerSettings struct {
 type readerTable struct {
 	Omit    []string `json:"omit,omitempty"`
 	KeepFor string   `json:"keep_for,omitempty"`
+	Routing string   `json:"routing,omitempty"`
 
 	Table       string         `json:"table"`
 	Space       string         `json:"space"`
@@ -61,7 +62,7 @@ func (b *bound) inReader() readerTable {
 		Table: b.Table, Space: b.Space, Owner: b.Owner, Follow: b.Follow, Enforce: b.writes(), Constraints: b.writes(),
 		Where: b.Where, SQLColumns: b.SQLColumns, Counters: b.Counters, Bounds: b.Bounds, IDReserve: b.IDReserve,
 	}
-	t.Omit, t.Wait, t.Accept = b.Omitted, b.Wait, b.Accept
+	t.Omit, t.Wait, t.Accept, t.Routing = b.Omitted, b.Wait, b.Accept, b.Routing
 	if b.OnMiss {
 		t.Load = "on-miss"
 	}

@@ -45,12 +45,14 @@ type Settings struct {
 	Bounds   []string `json:"bounds,omitempty"`
 	Wait     bool     `json:"wait,omitempty"`
 	Accept   []string `json:"accept,omitempty"`
+	// Routing is the struct's routing field.
+	Routing string `json:"routing,omitempty"`
 }
 
 func (s *Settings) writes() bool { return s.Owner != source.OwnerDatabase }
 
 func (s *Settings) equal(o *Settings) bool {
-	return s.same(&o.Part) && s.Table == o.Table && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
+	return s.same(&o.Part) && s.Table == o.Table && s.Routing == o.Routing && s.Owner == o.Owner && s.Where == o.Where && s.OnMiss == o.OnMiss && s.Lease == o.Lease &&
 		slices.Equal(s.SQLColumns, o.SQLColumns) && s.IDReserve == o.IDReserve && s.NoFollow == o.NoFollow &&
 		slices.Equal(s.Counters, o.Counters) && slices.Equal(s.Bounds, o.Bounds) && s.Wait == o.Wait && slices.Equal(s.Accept, o.Accept)
 }
@@ -75,7 +77,11 @@ func (t *Table) compare(g *grid.Grid, catalog *tablefit.Table) []string {
 			}
 		}
 	}
-	return append(tablefit.Compare(&s, t.Table, catalog, t.writes()), t.omitProblems()...)
+	problems := append(tablefit.Compare(&s, t.Table, catalog, t.writes()), t.omitProblems()...)
+	if exists && def.Routing != t.Routing {
+		problems = append(problems, t.routingProblem(def))
+	}
+	return problems
 }
 
 // Unit is what one version of a unit declares.

@@ -19,6 +19,9 @@ type Options struct {
 	Key []string
 	// Routing names a column whose value becomes the {tag} of each key.
 	Routing string
+	// UntaggedKeys gives a key also to a row whose routing value cannot be a {tag}: "{}", that value, and the other key columns. No
+	// entry can have it, and AppendValue fails for the row. So the row is reported by its key, as one that is too large is.
+	UntaggedKeys bool
 	// Columns lists the columns to use, besides those of the key. The default is all of them.
 	Columns []string
 }
@@ -31,6 +34,8 @@ type Codec struct {
 	Columns []Column
 	// Key has the positions in Columns of the key columns, and of the routing column.
 	Key []int
+
+	untaggedKeys bool
 
 	routing int      // position of the routing column, or -1
 	parts   []int    // positions of the columns that the key spells after its {tag}
@@ -60,7 +65,7 @@ func NewCodec(t *Table, o Options) (*Codec, error) {
 			problems = append(problems, fmt.Errorf("%s has no column %s", t, name))
 		}
 	}
-	c := &Codec{Table: t}
+	c := &Codec{Table: t, untaggedKeys: o.UntaggedKeys && o.Routing != ""}
 	for _, column := range t.Columns {
 		if len(o.Columns) > 0 && !slices.Contains(named, column.Name) {
 			continue
@@ -105,6 +110,9 @@ func (c *Codec) SelectList() string {
 func (c *Codec) AppendValue(dst []byte, row [][]byte) ([]byte, error) {
 	if len(row) != len(c.Columns) {
 		return dst, fmt.Errorf("the row has %d columns instead of %d", len(row), len(c.Columns))
+	}
+	if c.untaggedKeys && !isTag(c.tagOf(row)) {
+		return dst, c.errNoTag()
 	}
 	out := msgp.AppendMapHeader(dst, len(row))
 	for _, i := range c.order {

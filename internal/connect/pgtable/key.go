@@ -27,16 +27,20 @@ func (c *Codec) AppendKey(dst []byte, row [][]byte) ([]byte, error) {
 			return dst, fmt.Errorf("key column %s is NULL", c.Columns[i].Name)
 		}
 	}
+	spelled := c.parts
 	if c.routing >= 0 {
-		tag := c.Columns[c.routing].Type.keyPart(row[c.routing])
-		if len(tag) == 0 || bytes.IndexByte(tag, '}') >= 0 {
-			return dst, fmt.Errorf("routing column %s is empty or contains }", c.Columns[c.routing].Name)
+		switch tag := c.tagOf(row); {
+		case isTag(tag):
+			out = append(append(append(out, '{'), tag...), '}')
+		case c.untaggedKeys:
+			out, spelled = append(out, noTag...), c.untaggedParts()
+		default:
+			return dst, c.errNoTag()
 		}
-		out = append(append(append(out, '{'), tag...), '}')
 	}
-	for n, i := range c.parts {
+	for n, i := range spelled {
 		part := c.Columns[i].Type.keyPart(row[i])
-		if len(c.parts) == 1 {
+		if len(spelled) == 1 {
 			out = append(out, part...)
 			break
 		}
@@ -60,8 +64,10 @@ func (c *Codec) AppendKey(dst []byte, row [][]byte) ([]byte, error) {
 // and nil elsewhere. It fails for a key that no row has, such as "007" for an integer. Unless
 // ExactKeys is true, the caller must also compare with the key of the row found.
 func (c *Codec) KeyRow(key []byte) ([][]byte, error) {
-	row, rest := make([][]byte, len(c.Columns)), key
-	if c.routing >= 0 {
+	row, rest, spelled := make([][]byte, len(c.Columns)), key, c.parts
+	if c.untaggedKeys && bytes.HasPrefix(key, []byte(noTag)) {
+		rest, spelled = key[len(noTag):], c.untaggedParts()
+	} else if c.routing >= 0 {
 		tag, after, ok := bytes.Cut(key, []byte("}"))
 		if !ok || key[0] != '{' {
 			return nil, fmt.Errorf("the key does not begin with a {tag} for column %s", c.Columns[c.routing].Name)
@@ -69,12 +75,12 @@ func (c *Codec) KeyRow(key []byte) ([][]byte, error) {
 		row[c.routing], rest = tag[1:], after
 	}
 	parts := [][]byte{rest}
-	if len(c.parts) > 1 {
-		if parts = splitKey(rest); len(parts) != len(c.parts) {
-			return nil, fmt.Errorf("the key does not have %d values separated by colons", len(c.parts))
+	if len(spelled) > 1 {
+		if parts = splitKey(rest); len(parts) != len(spelled) {
+			return nil, fmt.Errorf("the key does not have %d values separated by colons", len(spelled))
 		}
 	}
-	for n, i := range c.parts {
+	for n, i := range spelled {
 		row[i] = parts[n]
 	}
 	for _, i := range c.Key {

@@ -197,7 +197,7 @@ func (f *fitting) refer(child string, key *space.Constraint) string {
 		return fmt.Sprintf("the entries of space %s have leases, or a limit on attempts", parent.Name)
 	case len(private.Space.KeyNames(parent)) == 0:
 		return fmt.Sprintf("space %s has no key fields", parent.Name)
-	case !slices.Equal(private.Space.KeyNames(parent), key.ParentFields) && !slices.ContainsFunc(parent.Constraints, func(c space.Constraint) bool {
+	case !slices.Equal(private.Space.IdentifyingNames(parent), key.ParentFields) && !slices.ContainsFunc(parent.Constraints, func(c space.Constraint) bool {
 		return c.Kind == space.Unique && c.Condition == "" && slices.Equal(c.Fields, key.ParentFields)
 	}):
 		return fmt.Sprintf("space %s does not check that the values which it refers to are unique", parent.Name)

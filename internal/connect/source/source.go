@@ -74,6 +74,8 @@ type Table struct {
 	Name  string // in the database, for messages
 	Space string
 	Owner Owner
+	// Routing names the key column whose value is the {tag} of each key, if there is one.
+	Routing string
 	// OnMiss loads a row when its key is first used, instead of all rows at the start.
 	OnMiss bool
 	// Lease is how long a row that was loaded on a miss stays in memory. 0 is forever.
@@ -107,7 +109,7 @@ type Description struct {
 	Key     string
 	Fields  []space.Field
 	Indexes []space.Index
-	// KeyColumns are those that spell a key, even if Key is empty.
+	// KeyColumns are those that spell a key after its {tag}, even if Key is empty.
 	KeyColumns []string
 	// UUIDs names the fields that hold UUIDs, as strings.
 	UUIDs []string

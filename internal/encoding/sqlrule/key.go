@@ -18,7 +18,12 @@ type keyRule struct {
 	name   string
 	fields []string
 	types  []*columnType
+	// tagged says that the {tag} of a key spells the first field.
+	tagged bool
 }
+
+// TagPrefix precedes the types of a [Key] rule whose first field is the {tag} of the key. The other fields follow the tag.
+const TagPrefix = "{} "
 
 // InKeys reports whether a [Key] rule takes a type: each of its values has one spelling that the rule knows.
 func InKeys(text string) bool {
@@ -28,7 +33,9 @@ func InKeys(text string) bool {
 
 func parseKeyRule(r *Rule) (*keyRule, error) {
 	k := &keyRule{name: r.Name, fields: r.Fields}
-	for text := range strings.SplitSeq(r.Text, " ") {
+	var types string
+	types, k.tagged = strings.CutPrefix(r.Text, TagPrefix)
+	for text := range strings.SplitSeq(types, " ") {
 		if !InKeys(text) {
 			return nil, fmt.Errorf("a key has no type %.40q", text)
 		}
@@ -43,12 +50,9 @@ func parseKeyRule(r *Rule) (*keyRule, error) {
 
 // withKey returns the fields with the values that the key spells, since the sink takes those for the row.
 func (k *keyRule) withKey(key, fields []byte) ([]byte, error) {
-	parts := [][]byte{key}
-	if len(k.fields) > 1 {
-		parts = compositekey.Split(key)
-	}
-	if len(parts) != len(k.fields) || !bytes.Equal(compositekey.Join(parts), key) {
-		return nil, fmt.Errorf("write %s, separated by colons", strings.Join(k.fields, ", "))
+	parts, err := k.split(key)
+	if err != nil {
+		return nil, err
 	}
 	for i, name := range k.fields {
 		v, err := k.types[i].fromKey(parts[i])
@@ -60,6 +64,25 @@ func (k *keyRule) withKey(key, fields []byte) ([]byte, error) {
 		}
 	}
 	return fields, nil
+}
+
+// split returns the part of a key for each field.
+func (k *keyRule) split(key []byte) (parts [][]byte, _ error) {
+	if k.tagged {
+		tag, rest, closed := bytes.Cut(key, []byte("}"))
+		if !closed || key[0] != '{' {
+			return nil, fmt.Errorf("begin it with the value of %s in braces", k.fields[0])
+		}
+		parts, key = [][]byte{tag[1:]}, rest
+	}
+	names, own := k.fields[len(parts):], [][]byte{key}
+	if len(names) > 1 {
+		own = compositekey.Split(key)
+	}
+	if len(own) != len(names) || !bytes.Equal(compositekey.Join(own), key) {
+		return nil, fmt.Errorf("write %s, separated by colons", strings.Join(names, ", "))
+	}
+	return append(parts, own...), nil
 }
 
 // fromKey returns the value that a part of a key spells, unless the key of its row would spell it otherwise.

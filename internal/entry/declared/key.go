@@ -10,11 +10,18 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // Route returns the key for fields whose key was taken from their key field, or made up:
-// in a space with a routing field "{its text}key", unless key has a {tag} already.
+// in a space with a routing field "{its text}key", unless key has a {tag} already and the space is no table.
 func Route(def *space.Definition, key, fields []byte) []byte {
+	if private.Space.IsRoutedTable(def) && key != nil {
+		if tagged, err := TableKeyIn(def, key, fields); err == nil {
+			return tagged
+		}
+		return withTag(nil, key) // Conform says what is wrong
+	}
 	if def.Routing == "" || len(key) == 0 || tagOf(key) != nil {
 		return key
 	}
@@ -85,7 +92,7 @@ func withKey(def *space.Definition, key, fields []byte) ([]byte, error) {
 	}
 	v, ok := msgp.Field(fields, def.Key)
 	switch {
-	case says(v, key), !msgp.IsCanonical(fields), ok && says(v, space.OriginalKey(key)): // the last is a second dead letter of its key
+	case saysKey(def, v, key), !msgp.IsCanonical(fields), ok && !private.Space.IsRoutedTable(def) && says(v, space.OriginalKey(key)): // the last is a second dead letter of its key
 		return fields, nil
 	case ok && msgp.KindOf(v) != msgp.Nil:
 		return nil, refuseValue(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, def.Key, excerpt(v))
@@ -123,6 +130,9 @@ func withKeyDefaults(def *space.Definition, key []byte, ms []space.Mutation) ([]
 func ownPart(def *space.Definition, key []byte) []byte {
 	if def.Routing == "" {
 		return key
+	}
+	if tag := tagOf(key); tag != nil && key[0] == '{' && private.Space.IsRoutedTable(def) {
+		return key[len(tag)+2:] // it may be an empty text
 	}
 	return untagged(key)
 }

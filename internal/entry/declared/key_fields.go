@@ -11,6 +11,7 @@ import (
 	"github.com/spacegrid/spacegrid/internal/encoding/compositekey"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/encoding/sqltype"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // A key of several fields has one spelling: that of the fields' values in their declared types. Otherwise two entries
@@ -166,8 +167,11 @@ func keyFieldDefaults(def *space.Definition, key []byte) ([]space.Mutation, erro
 // changesKey reports whether a mutation may make a key field differ from the key, which is empty in a change by filter.
 func changesKey(def *space.Definition, key []byte, m *space.Mutation) bool {
 	replaces := sets(m) && len(m.Path) == 0
+	if m.Field == def.Routing && private.Space.IsRoutedTable(def) {
+		return !replaces || !says(m.Arg, tagOf(key))
+	}
 	if def.Key != "" && m.Field == def.Key {
-		return !replaces || !says(m.Arg, key)
+		return !replaces || !saysKey(def, m.Arg, key)
 	}
 	i := slices.Index(def.KeyFields, m.Field)
 	if i < 0 {

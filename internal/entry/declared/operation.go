@@ -60,6 +60,11 @@ func typedValue(def *space.Definition, key []byte, kind space.Kind, value []byte
 			return nil, err
 		}
 	}
+	if private.Space.IsRoutedTable(def) {
+		if value, err = withRouting(def, key, value); err != nil {
+			return nil, err
+		}
+	}
 	if value, err = withKey(def, key, value); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,9 @@ import (
 	"strconv"
 
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/encoding/columnrule"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
 // NeedsID reports whether a write that names no key should get one from the sequence of the space's table: the
@@ -18,12 +20,21 @@ func NeedsID(def *space.Definition, op *space.Op) bool {
 	if slices.ContainsFunc(def.Fields, func(f space.Field) bool { return f.Path == def.Key && !admits(f.Type, msgp.AppendInt(nil, 1)) }) {
 		return false
 	}
+	if def.Routing != "" && def.Routing != def.Key && private.Space.ColumnRules(&def.Source).KeyRule(def.Key) != columnrule.KeySequence {
+		return false // a sequence would be that of the routing column
+	}
 	v, ok := msgp.Field(op.Value, def.Key)
 	return !ok || msgp.KindOf(v) == msgp.Nil
 }
 
 // SetID gives a write a drawn id as its key. The write becomes an insert, because somebody may have chosen that key
 // without the sequence. Conform fills in the key field.
-func SetID(op *space.Op, id int64) {
-	op.Key, op.Mode = strconv.AppendInt(nil, id, 10), space.ModeInsert
+func SetID(def *space.Definition, op *space.Op, id int64) {
+	key := strconv.AppendInt(nil, id, 10)
+	if def.Routing == def.Key {
+		key = withTag(key, key)
+	} else {
+		key = Route(def, key, op.Value)
+	}
+	op.Key, op.Mode = key, space.ModeInsert
 }

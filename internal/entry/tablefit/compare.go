@@ -60,6 +60,9 @@ func (f *Field) problem(c *Column, name string, t *Table, writes bool) string {
 			goType += " with the tag option " + option
 		}
 		return fmt.Sprintf("%s does not fit column %s of table %s, which is %s; use %s", f.GoType, c.Name, name, c.Type, goType)
+	case f.Routing && !slices.Contains(t.Key, c.Name):
+		return fmt.Sprintf("column %s is not in the key of table %s (%s), so it cannot route the table; move the tag option routing to a key field, or remove it",
+			c.Name, name, strings.Join(t.Key, ", "))
 	case f.Auto && writes && c.Kind == Int && !c.Sequence:
 		return fmt.Sprintf("column %s of table %s has no sequence to draw ids from; remove the tag option auto, or make it an identity column", c.Name, name)
 	}

@@ -21,6 +21,14 @@ type Struct struct {
 	Fields []Field `json:"fields"`
 }
 
+// Routing returns the stored name of the routing field, or "".
+func (s *Struct) Routing() string {
+	if at := slices.IndexFunc(s.Fields, func(f Field) bool { return f.Routing }); at >= 0 {
+		return s.Fields[at].Name
+	}
+	return ""
+}
+
 // Field is a stored field of a struct.
 type Field struct {
 	Name   string `json:"name"` // as it is stored
@@ -30,6 +38,7 @@ type Field struct {
 	Was      string `json:"was,omitempty"`
 	Key      bool   `json:"key,omitempty"`
 	Auto     bool   `json:"auto,omitempty"`
+	Routing  bool   `json:"routing,omitempty"`
 	Optional bool   `json:"optional,omitempty"`
 	// Holds is what its type can hold, and Elements the same for the innermost elements of a slice.
 	Holds    Capacity `json:"holds"`
@@ -62,7 +71,7 @@ func Describe(t reflect.Type) Struct {
 		inner := pointee(f.GoType)
 		s.Fields = append(s.Fields, Field{
 			Name: f.Name, GoName: f.GoName, GoType: f.GoType.String(), Was: f.Was, Key: f.Key, Auto: f.Auto, Optional: f.Optional,
-			Holds: capacityOf(inner, f.Options), Elements: capacityOfElements(inner, f.Options),
+			Routing: options(f.Options).has("routing"), Holds: capacityOf(inner, f.Options), Elements: capacityOfElements(inner, f.Options),
 		})
 	}
 	return s
