@@ -21,7 +21,7 @@ import (
 var cloneDir string
 
 func (a *app) newCommand() *cobra.Command {
-	var sourcePath, database, owner string
+	var sourcePath, database, owner, routeBy string
 	c := &cobra.Command{
 		Use:        "new NAME",
 		SuggestFor: []string{"init", "create"},
@@ -35,6 +35,9 @@ for each table that you list after NAME, with tags for its keys and constraints,
 Without a list, it has all tables that can be used, and the others are named. The connection
 string is written to no file.
 
+With --route-by, rows with the same value in that column share a partition, in every table
+whose primary key has the column. The command says which tables it cannot route, and why.
+
 The application gets the Spacegrid module from where this command came from:
 
   go install of a git URL   go.mod requires the same version. On another machine, set
@@ -46,6 +49,7 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 		Example: `  spacegrid new shop
   spacegrid dev shop
   spacegrid new sales --from env:DATABASE_URL orders order_lines
+  spacegrid new stores --from env:DATABASE_URL --route-by store_id
   spacegrid dev sales --postgres "$DATABASE_URL"`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -56,6 +60,8 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 				return cli.Usagef("%w", err)
 			case database == "" && (len(args) > 1 || c.Flags().Changed("owner") || c.Flags().Changed("from")):
 				return cli.Usagef("tables and --owner need --from with a connection string")
+			case c.Flags().Changed("route-by") && (database == "" || routeBy == ""):
+				return cli.Usagef("--route-by names a column, and needs --from with a connection string")
 			case !scaffold.ValidOwner(source.Owner(owner)):
 				return cli.Usagef("--owner is grid, database or shared")
 			}
@@ -64,7 +70,7 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 			if err = cmp.Or(gotool.Check(), err); err == nil && database == "" {
 				files, err = scaffold.Starter(name)
 			} else if err == nil {
-				files, err = a.filesForTables(c.Context(), name, database, args[1:], source.Owner(owner))
+				files, err = a.filesForTables(c.Context(), name, database, args[1:], source.Owner(owner), routeBy)
 			}
 			if err == nil {
 				err = scaffold.Create(c.Context(), dir, files, from)
@@ -86,6 +92,7 @@ Other modules are downloaded as usual. If that fails, nothing is written.`,
 	}
 	c.Flags().StringVar(&database, "from", "", "write structs for the tables of this PostgreSQL database: a connection string, env:NAME or file:PATH")
 	c.Flags().StringVar(&owner, "owner", string(source.OwnerGrid), "with --from, who writes the tables: grid, database or shared")
+	c.Flags().StringVar(&routeBy, "route-by", "", "with --from, route the tables by this column of their primary keys")
 	c.Flags().StringVar(&sourcePath, "source", "", "directory of a clone of Spacegrid, or the source file of a release archive (default: where this command came from)")
 	return c
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // filesForTables returns the files of an application for some tables of a database, or for all that can be used. from is a
-// connection string, or says where one is.
-func (a *app) filesForTables(ctx context.Context, name, from string, tables []string, owner source.Owner) (_ map[string][]byte, err error) {
+// connection string, or says where one is. routeBy is a column, or empty.
+func (a *app) filesForTables(ctx context.Context, name, from string, tables []string, owner source.Owner, routeBy string) (_ map[string][]byte, err error) {
 	dsn := from
 	if strings.HasPrefix(from, "env:") || strings.HasPrefix(from, "file:") {
 		if dsn, err = sinkkinds.LoadDSN(from); err != nil {
@@ -24,7 +24,12 @@ func (a *app) filesForTables(ctx context.Context, name, from string, tables []st
 	if err != nil {
 		return nil, err
 	}
-	application := scaffold.ForTables(described, owner)
+	var application *scaffold.Tables
+	if routeBy == "" {
+		application = scaffold.ForTables(described, owner)
+	} else if application, err = scaffold.RoutedTables(described, owner, routeBy); err != nil {
+		return nil, err
+	}
 	if len(tables) > 0 && len(application.LeftOut) > 0 {
 		return nil, fmt.Errorf("not all of these tables can be used:\n  %s", strings.Join(application.LeftOut, "\n  "))
 	}

@@ -29,7 +29,7 @@ var ownerNames = map[source.Owner]string{source.OwnerDatabase: "DatabaseOwns", s
 type Tables struct {
 	// LeftOut says why each table that the application lacks cannot be used.
 	LeftOut []string
-	// Advice has sentences about large tables, and about columns that look like secrets.
+	// Advice has sentences about large tables, about routing, and about columns that look like secrets.
 	Advice []string
 
 	owner  source.Owner
@@ -47,6 +47,8 @@ type table struct {
 	Conditions []string
 	// Omit names the columns that are not loaded.
 	Omit []string
+	// routing names the column by which it is routed, or is empty.
+	routing string
 }
 
 // ValidOwner reports whether tables can have an owner.
@@ -54,6 +56,13 @@ func ValidOwner(owner source.Owner) bool { return ownerNames[owner] != "" }
 
 // ForTables plans an application with a struct for each table that can have one.
 func ForTables(described []pgtable.StructTable, owner source.Owner) *Tables {
+	app := selectTables(described, owner)
+	app.describeTables()
+	return app
+}
+
+// selectTables returns an application whose tables have only their names.
+func selectTables(described []pgtable.StructTable, owner source.Owner) *Tables {
 	app := &Tables{owner: owner}
 	var tableNames []string
 	for i := range described {
@@ -69,6 +78,11 @@ func ForTables(described []pgtable.StructTable, owner source.Owner) *Tables {
 		t := app.tables[i]
 		t.Space, t.Type, t.Variable = spaceName, types.unique(goName(singular(t.Name))), variables.unique(goName(t.Name))
 	}
+	return app
+}
+
+// describeTables gives each table its fields and tags.
+func (app *Tables) describeTables() {
 	for _, t := range app.tables {
 		app.adviseOnSize(t)
 		app.omitSecrets(t)
@@ -77,7 +91,6 @@ func ForTables(described []pgtable.StructTable, owner source.Owner) *Tables {
 		t.addForeignKeys(app.tables)
 		t.addChecks()
 	}
-	return app
 }
 
 // problem says why a table is left out, or returns "".

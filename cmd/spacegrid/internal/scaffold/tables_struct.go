@@ -86,6 +86,9 @@ func (t *table) addFields() {
 		}
 		f := &field{Name: taken.unique(goName(name)), column: &t.Columns[i], detail: &t.Details[i], key: slices.Contains(t.Key, name)}
 		f.setRole(name == drawn)
+		if name == t.routing {
+			f.options = append(f.options, "routing")
+		}
 		f.setType()
 		t.Fields = append(t.Fields, f)
 		if f.key && f.detail.Computed && name != drawn {
@@ -207,7 +210,7 @@ func (t *table) addForeignKeys(all []*table) {
 		for i, f := range fields {
 			option := "references=" + all[at].Space
 			if len(fields) > 1 {
-				option, composite[all[at]] = fmt.Sprintf("%s:%d", option, slices.Index(all[at].Key, fk.ParentColumns[i])+1), true
+				option, composite[all[at]] = fmt.Sprintf("%s:%d", option, slices.Index(all[at].referredKey(), fk.ParentColumns[i])+1), true
 			}
 			f.options, f.references = append(f.options, option), true
 		}
