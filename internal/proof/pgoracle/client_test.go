@@ -78,7 +78,9 @@ func (c *client) commit(t Transaction) error {
 			}
 		}
 		for i := range t {
-			if err := writeIn(tx, c.Space(t[i].Key.Table), &t[i]); err != nil {
+			w := t[i]
+			w.Key.ID = string(c.EntryKey(w.Key))
+			if err := writeIn(tx, c.Space(w.Key.Table), &w); err != nil {
 				return err
 			}
 		}
@@ -109,14 +111,14 @@ func writeIn(tx *grid.Tx, name string, w *Write) (err error) {
 func (c *client) writeAlone(ctx context.Context, w *Write) error {
 	name := c.Space(w.Key.Table)
 	if w.Kind == Update {
-		_, err := c.g.Change(ctx, name, []byte(w.Key.ID), changeParts(w)...)
+		_, err := c.g.Change(ctx, name, c.EntryKey(w.Key), changeParts(w)...)
 		return err
 	}
 	def, err := c.g.Describe(ctx, name)
 	if err != nil {
 		return err
 	}
-	op := space.Op{Code: space.OpWrite, Space: def.ID, Key: []byte(w.Key.ID), Kind: space.KindFields, Value: encoded(w)}
+	op := space.Op{Code: space.OpWrite, Space: def.ID, Key: c.EntryKey(w.Key), Kind: space.KindFields, Value: encoded(w)}
 	switch w.Kind {
 	case Insert:
 		op.Mode = space.ModeInsert

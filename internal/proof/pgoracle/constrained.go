@@ -13,6 +13,8 @@ const (
 	// Few tables, keys and values make writes collide often.
 	constrainedTables = 4
 	constrainedKeys   = 5
+	// partColumn is the second column of a composite key.
+	partColumn = "part"
 	// FollowedTable is the table of a Constrained schema that the database owns, if it has one.
 	FollowedTable = "kinds"
 )
@@ -76,11 +78,14 @@ type Constrained struct {
 	rand      *rand.Rand
 	composite map[string]bool
 	keys      []foreignKey
+	routed    bool
 }
 
 // DrawConstrained returns the schema of a seed.
-func DrawConstrained(seed uint64) *Constrained {
-	c := &Constrained{Schema: Schema{Seed: seed}, rand: rand.New(rand.NewPCG(seed, constrainedTables)), composite: map[string]bool{}}
+func DrawConstrained(seed uint64) *Constrained { return drawConstrained(seed, false) }
+
+func drawConstrained(seed uint64, routed bool) *Constrained {
+	c := &Constrained{Schema: Schema{Seed: seed}, rand: rand.New(rand.NewPCG(seed, constrainedTables)), composite: map[string]bool{}, routed: routed}
 	c.Owner, c.Followed = oneOf(c, "grid", "grid", "shared"), c.chance(2)
 	c.Create = fmt.Sprintf(`CREATE TYPE state AS ENUM ('new', 'paid', 'void');
 CREATE DOMAIN natural_number AS int CONSTRAINT is_natural CHECK (VALUE >= 0);
@@ -100,6 +105,9 @@ func (c *Constrained) chance(n int) bool { return c.rand.IntN(n) == 0 }
 func (c *Constrained) drawTable(name string) {
 	table := c.Space(name)
 	c.Names, c.composite[name] = append(c.Names, name), c.chance(3)
+	if c.routed {
+		c.drawRouting(name)
+	}
 	columns := []string{"id int", "part int"}
 	for _, x := range constrainedColumns {
 		columns = append(columns, x.name+" "+x.typ)
@@ -131,7 +139,7 @@ func (c *Constrained) drawTable(name string) {
 
 func (c *Constrained) keyColumns(table string) []string {
 	if c.composite[table] {
-		return []string{idColumn, "part"}
+		return []string{idColumn, partColumn}
 	}
 	return []string{idColumn}
 }
@@ -151,6 +159,9 @@ func (c *Constrained) addRule(table, suffix, clause, deferred string, checked bo
 
 func (c *Constrained) drawUnique(table string) {
 	columns := oneOf(c, "u", "u", "v", "u, v", "price", "state, day", "at, open", "part, n")
+	if c.Routing[table] == partColumn && !strings.Contains(columns, partColumn) && c.chance(2) {
+		columns += ", " + partColumn
+	}
 	if c.chance(3) { // only an exclusion constraint is both partial and deferrable
 		condition := oneOf(c, checkedConditions...)
 		r := c.addRule(table, "partial", "", fmt.Sprintf("EXCLUDE (%s WITH =) WHERE (%s)", strings.ReplaceAll(columns, ",", " WITH =,"), condition), true)
@@ -171,11 +182,19 @@ func (c *Constrained) drawForeignKey(table string) (columns []string) {
 	if c.chance(2) {
 		slices.Reverse(k.refers)
 	}
+	local := c.Routing[table] == partColumn && slices.Contains(k.refers, partColumn) && !c.chance(4)
 	for _, name := range k.refers {
+		if local && name == partColumn {
+			k.columns = append(k.columns, name)
+			continue
+		}
 		name = fmt.Sprintf("r%d_%s", len(c.keys), name)
 		k.columns, columns = append(k.columns, name), append(columns, name+" "+oneOf(c, "int", "bigint"))
 	}
 	action := oneOf(c, "NO ACTION", "RESTRICT", "CASCADE", "CASCADE", "SET NULL", "SET NULL", "SET DEFAULT")
+	if local && strings.HasPrefix(action, "SET") { // a key column cannot be null
+		action = "CASCADE"
+	}
 	clause := fmt.Sprintf("FOREIGN KEY (%s) REFERENCES %s (%s) ON DELETE %s", strings.Join(k.columns, ", "), c.Space(k.parent), strings.Join(k.refers, ", "), action)
 	c.addRule(table, "fkey", clause, strings.Replace(clause, "RESTRICT", "NO ACTION", 1), action != "SET DEFAULT")
 	c.keys = append(c.keys, k)
@@ -194,6 +213,7 @@ func (c *Constrained) Next(rows Rows) (t Transaction) {
 		for i, name := range k.columns {
 			child.Set[name] = cmp.Or(parent.Set[k.refers[i]], Null)
 		}
+		child.Key = c.keyOf(k.table, child.Set)
 		t = Transaction{child, parent}
 	case shape == 2: // a parent before its child
 		t = Transaction{{Key: parent.Key, Kind: Delete}, oneOf(c, child, Write{Key: child.Key, Kind: Delete})}
@@ -232,10 +252,8 @@ func (c *Constrained) write(table string) Write {
 // put draws a whole row. Its key may be new or not.
 func (c *Constrained) put(table string) Write {
 	id, part := Int(1+c.rand.IntN(constrainedKeys)), Int(1+c.rand.IntN(2))
-	w := Write{Key: Key{table, string(id)}, Kind: Put, Set: Row{idColumn: id, "part": part}}
-	if c.composite[table] {
-		w.Key.ID += ":" + string(part)
-	}
+	w := Write{Kind: Put, Set: Row{idColumn: id, partColumn: part}}
+	w.Key = c.keyOf(table, w.Set)
 	for _, x := range constrainedColumns {
 		values := x.values[:len(x.values)-1]
 		switch {
@@ -248,11 +266,21 @@ func (c *Constrained) put(table string) Write {
 	}
 	for _, k := range c.keys {
 		for i := 0; k.table == table && i < len(k.columns); i++ {
-			most := cmp.Or(map[string]int{"part": 2}[k.refers[i]], constrainedKeys)
+			if k.columns[i] == partColumn {
+				continue
+			}
+			most := cmp.Or(map[string]int{partColumn: 2}[k.refers[i]], constrainedKeys)
 			w.Set[k.columns[i]] = oneOf(c, Null, Int(1+c.rand.IntN(most)), Int(1+c.rand.IntN(most)))
 		}
 	}
 	return w
+}
+
+func (c *Constrained) keyOf(table string, row Row) Key {
+	if c.composite[table] {
+		return Key{table, string(row[idColumn] + ":" + row[partColumn])}
+	}
+	return Key{table, string(row[idColumn])}
 }
 
 // Statement returns the SQL that means the same as a write.

@@ -54,6 +54,16 @@ func TestGridRefusesWhatPostgreSQLRefuses(t *testing.T) {
 	}
 }
 
+// The same holds for routed tables in a grid of three groups. It takes a quarter of the seeds.
+func TestRoutedTablesRefuseWhatPostgreSQLRefuses(t *testing.T) {
+	s := newStand(t, 1, 3)
+	for seed := *firstSeed; seed < *firstSeed+uint64(*schemas+3)/4; seed++ {
+		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { s.runConstrained(t, DrawRouted(seed)) }) {
+			return
+		}
+	}
+}
+
 // trialRun is the life of one Constrained schema. The session's search path has the reference, except in inTables.
 type trialRun struct {
 	*testing.T
@@ -151,7 +161,7 @@ func (r *trialRun) attach() {
 	} else if c.Seed%4 < 2 && c.Owner == "grid" {
 		plan = strings.ReplaceAll(plan, "    follow: true\n", "")
 	}
-	if failure := r.command(r.Context(), "reader", "add", c.Name(), "--config", plan, "--wait"); failure != "" {
+	if failure := r.command(r.Context(), "reader", "add", c.Name(), "--config", c.Route(plan), "--wait"); failure != "" {
 		r.Fatal(failure, plan)
 	}
 	all, err := r.g.Readers(r.Context())
@@ -164,7 +174,7 @@ func (r *trialRun) attach() {
 			r.story = append(r.story, rule.Drop+";")
 		}
 	}
-	r.story = append(r.story, fmt.Sprintf("-- owner: %s, follow: %t", c.Owner, all[0].Tables[0].Follow))
+	r.story = append(r.story, fmt.Sprintf("-- owner: %s, follow: %t, routing: %v", c.Owner, all[0].Tables[0].Follow, c.Routing))
 	r.must(r.g.WaitReader(r.Context(), c.Name()))
 }
 

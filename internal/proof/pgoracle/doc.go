@@ -9,6 +9,7 @@
 //   - A transaction is in the tables as it is in the reference, or all its changes are dead letters.
 //
 // A seed also gives a [Constrained] schema, on which the grid must refuse exactly the transactions that the reference refuses.
+// [DrawRouted] routes most of its tables.
 //
 // A third kind of schema, [Counted], has counters with bounds to which SQL adds too, and a model of what is rejected.
 // A fourth, [Framework], has what frameworks write, and the grid must judge its transactions as SQL does, by itself or by waiting.

@@ -92,6 +92,8 @@ type Schema struct {
 	Labels []string // of the enum
 	// DDL creates and fills the tables in the first schema of the search path.
 	DDL string
+	// Routing has the routing column of each table that has one. Only DrawRouted sets it.
+	Routing map[string]string
 }
 
 // DrawSchema returns the schema of a seed. Each feature is rare, so that one fault does not hide all others.
