@@ -18,7 +18,7 @@ import (
 
 // All returns every workload.
 func All() []*workload.Workload {
-	return append(concert.Workloads(), shop.Workload(), tpcc.Workload())
+	return append(concert.Workloads(), shop.Workload(), tpcc.Workload(), tpcc.RoutedWorkload())
 }
 
 // Names returns the names of all workloads.

@@ -13,28 +13,28 @@ import (
 type tables struct {
 	unit       *processingunit.Unit
 	warehouses *grid.Space[warehouse]
-	districts  *grid.Space[district]
-	customers  *grid.Space[customer]
-	history    *grid.Space[history]
+	districts  table[district, routedDistrict]
+	customers  table[customer, routedCustomer]
+	history    table[history, routedHistory]
 	items      *grid.Space[item]
-	stock      *grid.Space[stock]
-	orders     *grid.Space[order]
-	newOrders  *grid.Space[newOrder]
-	lines      *grid.Space[orderLine]
+	stock      table[stock, routedStock]
+	orders     table[order, routedOrder]
+	newOrders  table[newOrder, routedNewOrder]
+	lines      table[orderLine, routedOrderLine]
 }
 
 func declareTables(u *processingunit.Unit) *tables {
 	return &tables{
 		unit:       u,
 		warehouses: processingunit.Table[warehouse](u, "warehouse", processingunit.GridOwns),
-		districts:  processingunit.Table[district](u, "district", processingunit.GridOwns),
-		customers:  processingunit.Table[customer](u, "customer", processingunit.GridOwns),
-		history:    processingunit.Table[history](u, "history", processingunit.GridOwns),
+		districts:  plainTable[district, routedDistrict](u, "district"),
+		customers:  plainTable[customer, routedCustomer](u, "customer"),
+		history:    plainTable[history, routedHistory](u, "history"),
 		items:      processingunit.Table[item](u, "item", processingunit.DatabaseOwns),
-		stock:      processingunit.Table[stock](u, "stock", processingunit.GridOwns),
-		orders:     processingunit.Table[order](u, "orders", processingunit.GridOwns),
-		newOrders:  processingunit.Table[newOrder](u, "new_order", processingunit.GridOwns),
-		lines:      processingunit.Table[orderLine](u, "order_line", processingunit.GridOwns),
+		stock:      plainTable[stock, routedStock](u, "stock"),
+		orders:     plainTable[order, routedOrder](u, "orders"),
+		newOrders:  plainTable[newOrder, routedNewOrder](u, "new_order"),
+		lines:      plainTable[orderLine, routedOrderLine](u, "order_line"),
 	}
 }
 

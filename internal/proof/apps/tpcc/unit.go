@@ -25,9 +25,11 @@ const (
 	levelRoute    = "GET /stock-level"
 )
 
-func unit() *processingunit.Unit {
+func unit() *processingunit.Unit { return unitWith(declareTables) }
+
+func unitWith(declare func(*processingunit.Unit) *tables) *processingunit.Unit {
 	u := processingunit.NewWith(unitName, processingunit.Config{RefuseUnknownFields: true, MethodsOnWorkers: true})
-	t := declareTables(u)
+	t := declare(u)
 	addMethod(u, "order", orderRoute, t.placeOrder)
 	addMethod(u, "pay", paymentRoute, t.pay)
 	addMethod(u, "status", statusRoute, t.orderStatus)
@@ -50,11 +52,11 @@ func (t *tables) placeOrder(_ context.Context, tx *grid.Tx, r orderRequest) (ans
 	if err != nil {
 		return answer, err
 	}
-	d, err := t.districts.In(tx).Change(grid.Keys{w.ID, r.District}, grid.Add("next_order", 1))
+	d, err := t.districts.change(tx, grid.Keys{w.ID, r.District}, grid.Add("next_order", 1))
 	if err != nil {
 		return answer, err
 	}
-	c, err := t.customers.In(tx).Read(grid.Keys{w.ID, d.ID, r.Customer})
+	c, err := t.customers.read(tx, grid.Keys{w.ID, d.ID, r.Customer})
 	if err != nil {
 		return answer, err
 	}
@@ -67,11 +69,11 @@ func (t *tables) placeOrder(_ context.Context, tx *grid.Tx, r orderRequest) (ans
 		}
 		answer.Lines = append(answer.Lines, sold)
 	}
-	if err := t.orders.In(tx).Write(o); err != nil {
+	if err := t.orders.write(tx, o); err != nil {
 		return answer, err
 	}
 	answer.Order, answer.Total = o.ID, totalOf(answer.Lines, c.Discount, w.Tax.Add(d.Tax))
-	return answer, t.newOrders.In(tx).Write(newOrder{W: o.W, D: o.D, Order: o.ID})
+	return answer, t.newOrders.write(tx, newOrder{W: o.W, D: o.D, Order: o.ID})
 }
 
 // addLine takes an item from the stock, and writes the last line of an order.
@@ -82,7 +84,7 @@ func (t *tables) addLine(tx *grid.Tx, o *order, wanted wantedLine) (sold soldLin
 	} else if err != nil {
 		return sold, err
 	}
-	s, err := t.stock.In(tx).Read(grid.Keys{wanted.Supplier, it.ID})
+	s, err := t.stock.read(tx, grid.Keys{wanted.Supplier, it.ID})
 	if err != nil {
 		return sold, err
 	}
@@ -93,14 +95,14 @@ func (t *tables) addLine(tx *grid.Tx, o *order, wanted wantedLine) (sold soldLin
 	if s.W != o.W {
 		s.RemoteOrders++
 	}
-	if err := t.stock.In(tx).Write(s); err != nil {
+	if err := t.stock.write(tx, s); err != nil {
 		return sold, err
 	}
 	sold = soldLine{
 		Name: it.Name, Stock: s.Quantity, Amount: it.Price.Mul(decimal.NewFromInt32(wanted.Quantity)),
 		Brand: strings.Contains(it.Data, "ORIGINAL") && strings.Contains(s.Data, "ORIGINAL"),
 	}
-	return sold, t.lines.In(tx).Write(orderLine{
+	return sold, t.lines.write(tx, orderLine{
 		W: o.W, D: o.D, Order: o.ID, Number: o.Lines, Item: it.ID, Supplier: s.W, Quantity: wanted.Quantity, Amount: sold.Amount,
 		DistInfo: s.DistInfo[(o.D-1)*distInfoLength:][:distInfoLength],
 	})
@@ -111,7 +113,7 @@ func (t *tables) pay(_ context.Context, tx *grid.Tx, r paymentRequest) (answer p
 	if err != nil {
 		return answer, err
 	}
-	d, err := t.districts.In(tx).Change(grid.Keys{w.ID, r.District}, grid.AddDecimal("ytd", r.Amount))
+	d, err := t.districts.change(tx, grid.Keys{w.ID, r.District}, grid.AddDecimal("ytd", r.Amount))
 	if err != nil {
 		return answer, err
 	}
@@ -124,19 +126,19 @@ func (t *tables) pay(_ context.Context, tx *grid.Tx, r paymentRequest) (answer p
 		c.Data = fmt.Sprintf("%d %d %d %d %d %s %s", c.ID, c.D, c.W, d.ID, w.ID, r.Amount, c.Data)
 		c.Data = c.Data[:min(len(c.Data), customerDataMax)]
 	}
-	if err := t.customers.In(tx).Write(c); err != nil {
+	if err := t.customers.write(tx, c); err != nil {
 		return answer, err
 	}
 	h := history{CustomerW: c.W, CustomerD: c.D, Customer: c.ID, W: w.ID, D: d.ID, Paid: t.now(), Amount: r.Amount, Data: w.Name + "    " + d.Name}
-	return paymentResponse{Customer: c.ID, Last: c.Last, Address: c.Address, Balance: c.Balance}, t.history.In(tx).Insert(&h)
+	return paymentResponse{Customer: c.ID, Last: c.Last, Address: c.Address, Balance: c.Balance}, t.history.insert(tx, h)
 }
 
 // findCustomer reads a customer by id. Without one, it takes the middle one of those with a last name, by their first names.
 func (t *tables) findCustomer(tx *grid.Tx, w, d, id int32, last string) (customer, error) {
 	if id != 0 {
-		return t.customers.In(tx).Read(grid.Keys{w, d, id})
+		return t.customers.read(tx, grid.Keys{w, d, id})
 	}
-	named, err := t.customers.In(tx).Query(grid.Template{"w": w, "d": d, "last": last})
+	named, err := t.customers.query(tx, grid.Template{"w": w, "d": d, "last": last})
 	if err != nil {
 		return customer{}, err
 	} else if len(named) == 0 {
@@ -151,7 +153,7 @@ func (t *tables) orderStatus(_ context.Context, tx *grid.Tx, r statusRequest) (a
 	if err != nil {
 		return answer, err
 	}
-	latest, err := t.orders.In(tx).QueryWith(grid.Template{"w": c.W, "d": c.D, "customer": c.ID}, grid.QueryOptions{OrderBy: "-id", Limit: 1})
+	latest, err := t.orders.queryWith(tx, grid.Template{"w": c.W, "d": c.D, "customer": c.ID}, grid.QueryOptions{OrderBy: "-id", Limit: 1})
 	if err != nil {
 		return answer, err
 	} else if len(latest) == 0 {
@@ -169,7 +171,7 @@ func (t *tables) orderStatus(_ context.Context, tx *grid.Tx, r statusRequest) (a
 // appendLines reads an order's lines by their keys, which is cheaper than a search.
 func (t *tables) appendLines(tx *grid.Tx, lines []orderLine, o order) ([]orderLine, error) {
 	for n := range o.Lines {
-		l, err := t.lines.In(tx).Read(grid.Keys{o.W, o.D, o.ID, n + 1})
+		l, err := t.lines.read(tx, grid.Keys{o.W, o.D, o.ID, n + 1})
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +183,7 @@ func (t *tables) appendLines(tx *grid.Tx, lines []orderLine, o order) ([]orderLi
 // deliver delivers the oldest new order of each district that has one.
 func (t *tables) deliver(_ context.Context, tx *grid.Tx, r deliveryRequest) (answer deliveryResponse, err error) {
 	for d := 1; d <= districts; d++ {
-		oldest, err := t.newOrders.In(tx).QueryWith(grid.Template{"w": r.Warehouse, "d": d}, grid.QueryOptions{OrderBy: "order_id", Limit: 1})
+		oldest, err := t.newOrders.queryWith(tx, grid.Template{"w": r.Warehouse, "d": d}, grid.QueryOptions{OrderBy: "order_id", Limit: 1})
 		if err == nil && len(oldest) > 0 {
 			answer.Delivered++
 			err = t.deliverOrder(tx, oldest[0], r.Carrier)
@@ -195,36 +197,36 @@ func (t *tables) deliver(_ context.Context, tx *grid.Tx, r deliveryRequest) (ans
 
 func (t *tables) deliverOrder(tx *grid.Tx, waiting newOrder, carrier int32) error {
 	key := grid.Keys{waiting.W, waiting.D, waiting.Order}
-	if _, err := t.newOrders.In(tx).Delete(key); err != nil {
+	if _, err := t.newOrders.remove(tx, key); err != nil {
 		return err
 	}
-	o, err := t.orders.In(tx).Change(key, grid.Set("carrier", carrier))
+	o, err := t.orders.change(tx, key, grid.Set("carrier", carrier))
 	if err != nil {
 		return err
 	}
 	var sum decimal.Decimal
 	delivered := grid.Set("delivered", t.now())
 	for n := range o.Lines {
-		l, err := t.lines.In(tx).Change(grid.Keys{o.W, o.D, o.ID, n + 1}, delivered)
+		l, err := t.lines.change(tx, grid.Keys{o.W, o.D, o.ID, n + 1}, delivered)
 		if err != nil {
 			return err
 		}
 		sum = sum.Add(l.Amount)
 	}
-	_, err = t.customers.In(tx).Change(grid.Keys{o.W, o.D, o.Customer}, grid.AddDecimal("balance", sum), grid.Add("deliveries", 1))
+	_, err = t.customers.change(tx, grid.Keys{o.W, o.D, o.Customer}, grid.AddDecimal("balance", sum), grid.Add("deliveries", 1))
 	return err
 }
 
 // stockLevel counts the items of a district's recent orders whose stock is below a threshold.
 func (t *tables) stockLevel(_ context.Context, tx *grid.Tx, r levelRequest) (answer levelResponse, err error) {
-	d, err := t.districts.In(tx).Read(grid.Keys{r.Warehouse, r.District})
+	d, err := t.districts.read(tx, grid.Keys{r.Warehouse, r.District})
 	if err != nil {
 		return answer, err
 	}
 	// An index serves a range only in its last field, so a search for these orders' lines would scan the table.
 	var lines []orderLine
 	for id := d.NextOrder - recentOrders; id < d.NextOrder; id++ {
-		o, err := t.orders.In(tx).Read(grid.Keys{d.W, d.ID, id})
+		o, err := t.orders.read(tx, grid.Keys{d.W, d.ID, id})
 		if err == nil {
 			lines, err = t.appendLines(tx, lines, o)
 		}
@@ -238,7 +240,7 @@ func (t *tables) stockLevel(_ context.Context, tx *grid.Tx, r levelRequest) (ans
 			continue
 		}
 		seen[l.Item] = true
-		s, err := t.stock.In(tx).Read(grid.Keys{d.W, l.Item})
+		s, err := t.stock.read(tx, grid.Keys{d.W, l.Item})
 		if err != nil {
 			return answer, err
 		}
