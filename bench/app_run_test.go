@@ -56,6 +56,7 @@ func TestAppWorkloads(t *testing.T) {
 		{AppConfig{Workloads: []string{"paid"}, Scale: 0.001, Load: Load{Rate: 200}}, []string{"function-1", "statements-1"}},
 		{AppConfig{Workloads: []string{"shop"}, Scale: 0.001, Load: Load{Rate: 200}}, []string{"function-1", "statements-1"}},
 		{AppConfig{Workloads: []string{"tpcc"}, Scale: 0.01, Load: Load{Rate: 200}}, []string{"function-1", "statements-1"}},
+		{AppConfig{Workloads: []string{"tpcc-routed"}, Scale: 0.01, Load: Load{Rate: 200}}, nil},
 	} {
 		cfg := c.cfg
 		orDefault(&cfg.Members, 1)
