@@ -11,6 +11,9 @@ import (
 // the first key beyond name. A map that is not canonical gives a wrong
 // answer at worst.
 func Field(m []byte, name string) (value []byte, ok bool) {
+	if len(m) == 0 { // the fields before each insert, for which readHead would allocate an error
+		return nil, false
+	}
 	h, err := readHead(m, 0)
 	if err != nil || h.kind != Map {
 		return nil, false
