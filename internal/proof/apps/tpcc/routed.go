@@ -10,7 +10,7 @@ import (
 )
 
 // RoutedWorkload returns the workload with its tables routed by warehouse. For that, the key of the history also has the warehouse.
-// A warehouse's own row needs no routing, since its key selects the same partition. The items belong to none.
+// A warehouse's own row needs no routing, since its key selects the same partition. The items belong to none, and are read from a local view.
 func RoutedWorkload() *workload.Workload {
 	w := Workload()
 	w.Name, w.Summary = "tpcc-routed", "the same transactions, on tables that are routed by warehouse"
@@ -25,7 +25,7 @@ func declareRoutedTables(u *processingunit.Unit) *tables {
 	return &tables{
 		unit:       u,
 		warehouses: processingunit.Table[warehouse](u, "warehouse", processingunit.GridOwns),
-		items:      processingunit.Table[item](u, "item", processingunit.DatabaseOwns),
+		items:      processingunit.TableWith[item](u, "item", processingunit.DatabaseOwns, processingunit.TableOptions{LocalReads: true}),
 		districts:  routedTable(u, "district", func(v district) routedDistrict { return routedDistrict(v) }, func(v routedDistrict) district { return district(v) }),
 		customers:  routedTable(u, "customer", func(v customer) routedCustomer { return routedCustomer(v) }, func(v routedCustomer) customer { return customer(v) }),
 		history:    routedTable(u, "history", func(v history) routedHistory { return routedHistory(v) }, func(v routedHistory) history { return history(v) }),
