@@ -117,20 +117,20 @@ func TestMeter(t *testing.T) {
 
 // A handler needs a replica unless most of its runs compute for longer than the leader would take to serve their reads.
 func TestWhichHandlersNeedAReplica(t *testing.T) {
-	const µs = time.Microsecond
-	sale := Run{Time: 80 * µs, Reading: 20 * µs, Reads: 5}
+	const us = time.Microsecond
+	sale := Run{Time: 80 * us, Reading: 20 * us, Reads: 5}
 	for name, c := range map[string]struct {
 		runs []Run // in turn
 		want Handler
 	}{
-		"200 µs and two reads":     {[]Run{{Time: 210 * µs, Reading: 5 * µs, Reads: 2}}, Handler{Length: Long}},
-		"5 ms and 100 reads":       {[]Run{{Time: 5200 * µs, Reading: 200 * µs, Reads: 100}}, Handler{Length: Long}},
-		"80 µs and one read":       {[]Run{{Time: 80 * µs, Reading: 2 * µs, Reads: 1}}, Handler{Length: Medium}},
+		"200 µs and two reads":     {[]Run{{Time: 210 * us, Reading: 5 * us, Reads: 2}}, Handler{Length: Long}},
+		"5 ms and 100 reads":       {[]Run{{Time: 5200 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long}},
+		"80 µs and one read":       {[]Run{{Time: 80 * us, Reading: 2 * us, Reads: 1}}, Handler{Length: Medium}},
 		"80 µs and five reads":     {[]Run{sale}, Handler{Length: Medium, NeedsReplica: true}},
-		"200 µs and 100 reads":     {[]Run{{Time: 400 * µs, Reading: 200 * µs, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
-		"a read that waits":        {[]Run{{Time: 5020 * µs, Reading: 5000 * µs, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
+		"200 µs and 100 reads":     {[]Run{{Time: 400 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
+		"a read that waits":        {[]Run{{Time: 5020 * us, Reading: 5000 * us, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
 		"interrupted now and then": {[]Run{sale, sale, {Time: time.Second, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
-		"a short run":              {[]Run{{Time: 10 * µs, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
+		"a short run":              {[]Run{{Time: 10 * us, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
 	} {
 		var m Meter
 		for i := range 300 {
