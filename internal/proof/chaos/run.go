@@ -31,6 +31,8 @@ const (
 const (
 	// healTime is how long it may take until a healed cluster is ready.
 	healTime = 60 * time.Second
+	// coverTime bounds how much longer the load lasts for a workload that has not tried everything.
+	coverTime = time.Minute
 	// finishTime bounds final reads, settling and the look into the stores.
 	finishTime = 2 * time.Minute
 	// strikeTime bounds one injection or healing.
@@ -266,7 +268,22 @@ func (r *run) faults(ctx context.Context, began time.Time) error {
 	if err := r.recovered(ctx); err != nil {
 		return err
 	}
-	return rest(ctx, r.Calm)
+	if err := rest(ctx, r.Calm); err != nil {
+		return err
+	}
+	return r.awaitCoverage(ctx)
+}
+
+// awaitCoverage keeps the load going until the workload has tried everything, or for coverTime. That takes a number of
+// requests, which a busy machine does not answer in a fixed time. The verdict says what is still missing.
+func (r *run) awaitCoverage(ctx context.Context) error {
+	w, covering := r.Workload.(workload.Covering)
+	for end := time.Now().Add(coverTime); covering && !w.Covered() && time.Now().Before(end); {
+		if err := rest(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // strikeAll follows the schedule to its end, and then to the end of a resize.

@@ -57,6 +57,7 @@ type Phantoms struct {
 	deck     []string // the kinds that are sent next
 	requests int      // drawn in all
 	keys     []string // of the last recentHolders entries that were admitted
+	tried    []string // the kinds that have had their effect
 }
 
 // phantomKinds returns the kinds of request, each as often as it is to be sent.
@@ -150,11 +151,28 @@ func (w *Phantoms) send(ctx context.Context, c *client, op Op) {
 	} else if strings.HasPrefix(op.Kind, routeCall) {
 		send = program.call
 	}
-	if done := c.do(ctx, op, send); done != nil && done.Got != "" && actionOf(op.Kind) == actionAdmit {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+	done := c.do(ctx, op, send)
+	if done == nil || done.Outcome != check.Done || !hadEffect(done) {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Contains(w.tried, op.Kind) {
+		w.tried = append(w.tried, op.Kind)
+	}
+	if actionOf(op.Kind) == actionAdmit {
 		w.keys = append(w.keys[max(len(w.keys)+1-recentHolders, 0):], done.Got)
 	}
+}
+
+// hadEffect reports whether a request that was answered has done what its kind is for.
+func hadEffect(op *Op) bool { return op.Got != "" || actionOf(op.Kind) == actionAudit }
+
+// Covered implements Covering.
+func (w *Phantoms) Covered() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !slices.ContainsFunc(phantomKinds(), func(kind string) bool { return !slices.Contains(w.tried, kind) })
 }
 
 // race sends requests for one value at once. They share a handle, so that they also meet in its queues.
@@ -201,7 +219,7 @@ func (w *Phantoms) Judge(h *History) *Verdict {
 	for op := range h.of(kinds...) {
 		requests = append(requests, limitRequestOf(op))
 		audit := actionOf(op.Kind) == actionAudit
-		if op.Outcome == check.Done && (op.Got != "" || audit) {
+		if op.Outcome == check.Done && hadEffect(op) {
 			untried = slices.DeleteFunc(untried, func(kind string) bool { return kind == op.Kind })
 		}
 		if op.Outcome == check.Done && audit {

@@ -53,6 +53,12 @@ type Transactional interface {
 	Steps() int
 }
 
+// Covering is a Workload whose history is undecided until each kind of request has had its effect. Covered reports whether
+// they all have, and may be called during Run.
+type Covering interface {
+	Covered() bool
+}
+
 // DefaultClients is how many clients a run has: six that are bound to a member each,
 // two that switch.
 const DefaultClients = 8

@@ -15,8 +15,8 @@ func faults() []Suite {
 		{
 			Name: "chaos-smoke", About: "real processes under each family of faults, once",
 			Kind: CI, Needs: lab, Cores: OneCore, Usual: 2 * minute, Builds: binary,
-			// A run mostly waits, so three processes share the pairs.
-			steps: runs(sh("seq 3 | xargs -P 3 -I @ bin/spacegrid chaos matrix --smoke --rounds 1 --under 8s --shard @/3")),
+			// A run mostly waits, so three processes share the pairs. Each then has a fraction of a machine, and of its rate.
+			steps: runs(sh("seq 3 | xargs -P 3 -I @ bin/spacegrid chaos matrix --smoke --rounds 1 --under 8s --min-rate 4 --shard @/3")),
 		},
 		{
 			Name: "chaos", About: "every workload under every family of faults, resumed if interrupted; then `chaos-resize`",
