@@ -37,15 +37,21 @@ type Run struct {
 
 // paysWithoutReplica reports whether the leader would spend less on the run if a process without data made it. That
 // process saves the leader what the handler computes, and sends it a request for each read.
+//
+// The cost of such a request grows with the time of the run's own reads. On a slow processor, or with the cold caches of a
+// member that passes most runs on, the handler would otherwise seem to compute for long enough, and never come back.
 func (r Run) paysWithoutReplica() bool {
-	return r.Time-r.Reading >= mediumRun+time.Duration(max(r.Reads-1, 0))*remoteRead
+	further := time.Duration(max(r.Reads-1, 0))
+	own := min(r.Reading/(further+1), remoteRead) // a longer one has waited
+	return r.Time-r.Reading >= mediumRun+further*(remoteRead+remoteReadFactor*own)
 }
 
 const (
 	// mediumRun is what it costs a leader to pass a run on, to serve one read, and to receive the result. remoteRead is
-	// the cost of each further read.
-	mediumRun  = 50 * time.Microsecond
-	remoteRead = 25 * time.Microsecond
+	// the least cost of each further read, to which remoteReadFactor times that of a local one is added.
+	mediumRun        = 50 * time.Microsecond
+	remoteRead       = 25 * time.Microsecond
+	remoteReadFactor = 4
 	// maxVotes bounds a majority.
 	maxVotes = 16
 

@@ -123,14 +123,15 @@ func TestWhichHandlersNeedAReplica(t *testing.T) {
 		runs []Run // in turn
 		want Handler
 	}{
-		"200 µs and two reads":     {[]Run{{Time: 210 * us, Reading: 5 * us, Reads: 2}}, Handler{Length: Long}},
-		"5 ms and 100 reads":       {[]Run{{Time: 5200 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long}},
-		"80 µs and one read":       {[]Run{{Time: 80 * us, Reading: 2 * us, Reads: 1}}, Handler{Length: Medium}},
-		"80 µs and five reads":     {[]Run{sale}, Handler{Length: Medium, NeedsReplica: true}},
-		"200 µs and 100 reads":     {[]Run{{Time: 400 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
-		"a read that waits":        {[]Run{{Time: 5020 * us, Reading: 5000 * us, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
-		"interrupted now and then": {[]Run{sale, sale, {Time: time.Second, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
-		"a short run":              {[]Run{{Time: 10 * us, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
+		"200 µs and two reads":       {[]Run{{Time: 210 * us, Reading: 5 * us, Reads: 2}}, Handler{Length: Long}},
+		"5 ms and 100 reads":         {[]Run{{Time: 5200 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long}},
+		"80 µs and one read":         {[]Run{{Time: 80 * us, Reading: 2 * us, Reads: 1}}, Handler{Length: Medium}},
+		"80 µs and five reads":       {[]Run{sale}, Handler{Length: Medium, NeedsReplica: true}},
+		"the same, with cold caches": {[]Run{{Time: 320 * us, Reading: 80 * us, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
+		"200 µs and 100 reads":       {[]Run{{Time: 400 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
+		"a read that waits":          {[]Run{{Time: 5020 * us, Reading: 5000 * us, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
+		"interrupted now and then":   {[]Run{sale, sale, {Time: time.Second, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
+		"a short run":                {[]Run{{Time: 10 * us, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
 	} {
 		var m Meter
 		for i := range 300 {
