@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"time"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/grid/internal/callroute"
@@ -65,6 +65,7 @@ type hostedHandler struct {
 	route *handlerRoute
 	// offload is nil unless workers may run the handler.
 	offload *methodOffload
+	timers  sync.Pool // of *runTimer
 }
 
 // invoke runs one call, and returns what cluster.Invoker does.
@@ -107,7 +108,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 		return nil, tx.broken
 	}
 	defer h.Slots.Release()
-	var limit *time.Timer
+	var limit *runTimer
 	if h.Timeout > 0 {
 		outer := tx.ctx
 		var cancel context.CancelCauseFunc
@@ -116,20 +117,13 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 			cancel(nil)
 			tx.ctx = outer
 		}()
-		limit = time.AfterFunc(h.Timeout, func() {
-			h.task.Abandon()
-			h.task.ReportRequest(hosting.TimedOut, h.requestID(tx.handler.call), "a handler has run out of time and is abandoned", "timeout", h.Timeout)
-			abandon(&HandlerError{
-				Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", tx.handler.call.Handler, tx.handler.call.Unit, h.Timeout),
-			})
-			cancel(context.DeadlineExceeded)
-		})
+		limit = h.startTimer(tx.handler.call, abandon, cancel)
 	}
 	tx.beginCost(h.task)
 	tx.handler.measured = callroute.Run{} // without the read of the deduplication record
 	begun := h.task.Begin()
 	response, err = h.serve(tx)
-	late := limit != nil && !limit.Stop()
+	late := limit != nil && !limit.stop()
 	took := h.task.End(begun, late)
 	h.route.lengths().CountRun(tx.handler.measure(took))
 	if tx.countRun(took, err); !tx.handler.onWorker {

@@ -276,6 +276,9 @@ func (l *Changelog) Read(dst []Change, after Seq, maxBytes int) ([]Change, error
 			fetch(frames.rest, maxBytes-size)
 		}
 		for ; seq < end; seq++ {
+			if len(dst) == cap(dst) { // append would grow a large slice by a quarter, and so copy it five times over
+				dst = slices.Grow(dst, len(dst))
+			}
 			dst = append(dst, Change{})
 			c := &dst[len(dst)-1]
 			n, ok := frames.next(c)

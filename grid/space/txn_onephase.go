@@ -89,17 +89,16 @@ func (c *Command) partsFit() bool {
 
 // validateParts is Validate for a one-phase commit. Limits other than those of size apply to each part.
 func (c *Command) validateParts() error {
-	invalid := &Error{Code: CodeInvalid, Detail: "a malformed commit in several partitions"}
 	if !c.partsFit() || c.Independent || c.Ops[0].Code != OpPrepare || c.Ops[0].Flags&FlagCommit == 0 {
-		return invalid
+		return malformedParts()
 	}
 	call := c.Ops[0].Flags&FlagSettled != 0
 	if _, _, ok := decodeDecision(c.Ops[0].Value, c.Ops[0].decidesAcross()); !ok || !c.partsDiffer(call) {
-		return invalid
+		return malformedParts()
 	}
 	for i := 1; i < len(c.Ops); i++ {
 		if o := &c.Ops[i]; o.Code != OpStep && !o.preparable(NewestLevel) && !o.isSharedResponse() && (!call || o.Code != OpRespond) {
-			return invalid
+			return malformedParts()
 		}
 	}
 	for i := range len(c.Parts) + 1 {
@@ -109,6 +108,10 @@ func (c *Command) validateParts() error {
 		}
 	}
 	return nil
+}
+
+func malformedParts() error {
+	return &Error{Code: CodeInvalid, Detail: "a malformed commit in several partitions"}
 }
 
 // partsDiffer reports whether no partition has two of the Parts. Only a call may have more than MaxParticipants.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -179,8 +180,15 @@ func parseCallBatch(b []byte, shared bool, now time.Time) (calls []batchedCall, 
 	return calls, err
 }
 
+// answerOverhead is about what an answer takes beside its reply, in bytes.
+const answerOverhead = 8
+
 func appendAnswers(dst []byte, answers []Answer, shared bool) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(answers)))
+	size := 0
+	for i := range answers {
+		size += answerOverhead + len(answers[i].Reply)
+	}
+	dst = binary.AppendUvarint(slices.Grow(dst, size), uint64(len(answers)))
 	outs := make([]Outcome, len(answers))
 	for i := range answers {
 		outs[i] = answers[i].Outcome

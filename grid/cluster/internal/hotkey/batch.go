@@ -58,7 +58,7 @@ type callBatch struct {
 	// locked has the keys on which the batch holds advisory locks, as owner.
 	locked map[keylock.Key]keylock.Mode
 	owner  space.TxnID
-	buffer commandBuffer // of the goroutine that runs the handlers
+	buffer *commandBuffer // of the goroutine that runs the handlers
 
 	mu struct {
 		sync.Mutex
@@ -99,14 +99,16 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	var ahead *batchResult
 	var left writeOverlay
 	steady := false // the last finished batch committed completely
-	calls := 0      // size of the last batch
+	calls := 0      // size of the larger of the last two batches, which tend to alternate
+	last, buffer := 0, new(commandBuffer)
 	for ahead != nil || sc.await(kq) {
 		p := kq.l.Partition(kq.first.partition)
 		if p == nil {
 			sc.Release(kq.l.NotLeader())
 			return
 		}
-		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left}
+		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left, buffer: buffer}
+		r.overlay.calls = calls
 		if ahead == nil {
 			r.owner, r.locked = sc.lock(kq)
 		}
@@ -121,7 +123,8 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 		if !r.run() {
 			return
 		}
-		ahead, left, calls = nil, writeOverlay{}, len(r.mu.served)
+		ahead, left = nil, writeOverlay{}
+		calls, last = max(last, len(r.mu.served)), len(r.mu.served)
 		switch {
 		case !r.awaitInFlight():
 			steady = false
@@ -306,7 +309,7 @@ func (r *callBatch) serve(q *queuedCall, at time.Time) (s executedCall, ops []sp
 		ops = respondRefusal(ops, handler)
 	}
 	r.buffer.run = ops
-	sub := rpc.Submission{Partition: home.ID(), Command: sc.command(&r.buffer, q, ops)}
+	sub := rpc.Submission{Partition: home.ID(), Command: sc.command(r.buffer, q, ops)}
 	if r.buffer.decoded, err = l.Admit(q.ctx, sub, r.buffer.decoded, r.until); err != nil {
 		if !q.call.Repeat && malformedCommand(err) {
 			s, some = deferRefusal(q, v.refusal(err, ops), speculative)

@@ -18,16 +18,16 @@ type writeOverlay struct {
 	// under holds the writes of the batch in flight, or is nil. It is immutable and has no further
 	// layer under it.
 	under *writeOverlay
+	// calls is about how many will write to it, and spare has memory for their next entries.
+	calls int
+	spare []overlayEntry
 	// receivers is used only by the goroutine that runs the handlers: see View.Receivers.
 	receivers map[pubsub.Topic]receiverCount
 }
 
 // successor returns an empty overlay on top of x's own writes, for the next batch.
 func (x *writeOverlay) successor() writeOverlay {
-	return writeOverlay{
-		entries: make(map[entryKey]*overlayEntry, len(x.entries)), bySpace: map[space.ID][]*overlayEntry{},
-		under: &writeOverlay{entries: x.entries, bySpace: x.bySpace},
-	}
+	return writeOverlay{under: &writeOverlay{entries: x.entries, bySpace: x.bySpace}}
 }
 
 type entryKey struct {
@@ -43,6 +43,9 @@ type overlayEntry struct {
 	writer      *markedRun           // of a predicted entry
 	fingerprint []byte               // of the value; nil until a check needs it
 }
+
+// maxSpareEntries limits the entries of an overlay that are allocated at once.
+const maxSpareEntries = 32
 
 // shortLease is the threshold below which a lease may expire before its batch is applied. A write
 // with a shorter lease ends the batch.
@@ -136,9 +139,12 @@ func (x *writeOverlay) slot(id space.ID, key []byte) *overlayEntry {
 	at := x.entries[entryKey{id, string(key)}]
 	if at == nil {
 		if x.entries == nil {
-			x.entries, x.bySpace = map[entryKey]*overlayEntry{}, map[space.ID][]*overlayEntry{}
+			x.entries, x.bySpace = make(map[entryKey]*overlayEntry, x.calls), map[space.ID][]*overlayEntry{}
 		}
-		at = &overlayEntry{}
+		if len(x.spare) == 0 {
+			x.spare = make([]overlayEntry, 1+min(x.calls/4, maxSpareEntries))
+		}
+		at, x.spare = &x.spare[0], x.spare[1:]
 		x.entries[entryKey{id, string(key)}] = at
 		x.bySpace[id] = append(x.bySpace[id], at)
 	}

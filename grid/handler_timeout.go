@@ -1,0 +1,53 @@
+package grid
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spacegrid/spacegrid/grid/cluster"
+	"github.com/spacegrid/spacegrid/internal/service/hosting"
+)
+
+// runTimer abandons a run that exceeds its handler's timeout. Nearly all runs end in time, and their timers are reused.
+type runTimer struct {
+	h     *hostedHandler
+	timer *time.Timer
+
+	call    *cluster.Invocation
+	abandon func(error)
+	cancel  context.CancelCauseFunc // of the run's context
+}
+
+// startTimer begins to time a run. After the timeout it calls abandon and then cancel, on another goroutine.
+func (h *hostedHandler) startTimer(call *cluster.Invocation, abandon func(error), cancel context.CancelCauseFunc) *runTimer {
+	t, reused := h.timers.Get().(*runTimer)
+	if !reused {
+		t = &runTimer{h: h, call: call, abandon: abandon, cancel: cancel}
+		t.timer = time.AfterFunc(h.Timeout, t.expire)
+		return t
+	}
+	t.call, t.abandon, t.cancel = call, abandon, cancel
+	t.timer.Reset(h.Timeout)
+	return t
+}
+
+// stop reports whether the run has ended in time. t must not be used afterwards.
+func (t *runTimer) stop() bool {
+	if !t.timer.Stop() {
+		return false
+	}
+	t.call, t.abandon, t.cancel = nil, nil, nil
+	t.h.timers.Put(t)
+	return true
+}
+
+func (t *runTimer) expire() {
+	h := t.h
+	h.task.Abandon()
+	h.task.ReportRequest(hosting.TimedOut, h.requestID(t.call), "a handler has run out of time and is abandoned", "timeout", h.Timeout)
+	t.abandon(&HandlerError{
+		Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", t.call.Handler, t.call.Unit, h.Timeout),
+	})
+	t.cancel(context.DeadlineExceeded)
+}
