@@ -133,6 +133,7 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 	switch {
 	case late:
 		<-tx.ctx.Done() // let the timeout reach the caller first
+		h.Slots.CountAbandoned(-1)
 		tx.broken = errAbandoned
 	case errors.Is(tx.broken, ErrLoading):
 		h.task.FailTransiently(tx.broken)

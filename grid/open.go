@@ -70,6 +70,7 @@ func Open(ctx context.Context, c Config) (*Grid, error) {
 	m.Node.Monitor().Extend(g.samplePartialQueries)
 	m.Node.Monitor().Extend(g.sampleMissingQueues)
 	m.Node.Monitor().Extend(g.sampleScans)
+	m.Node.Monitor().Extend(g.sampleStuckUnits)
 	m.StartReaders(readers.Config{
 		Grid: g, Kinds: c.Readers, Cluster: cmp.Or(c.Cluster, "spacegrid"), MaxLag: cmp.Or(c.Alarms.Lag, datapump.DefaultAlarmLag), Logger: c.Logger,
 	})

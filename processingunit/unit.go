@@ -71,7 +71,7 @@ type Config struct {
 	// MethodsOnWorkers lets workers run the unit's [Method] handlers, so that more workers carry more calls. Such a
 	// handler must not rely on running in a member's process. A member still commits each call, exactly once, and runs it
 	// itself if the call is for a hot key, needs a right that the worker lacks, or computes for less than about 50
-	// microseconds and 25 for each read after the first. Set it on members and workers alike. It needs a grid at level 18.
+	// microseconds and 25 to 125 for each read after the first. Set it on members and workers alike. It needs a grid at level 18.
 	MethodsOnWorkers bool
 	// Publication names a publication of the database for the reader of the unit's tables, if the role cannot create its
 	// own. It must have all tables that are followed, and cannot be changed later.

@@ -38,6 +38,7 @@ const slotWait = 500 * time.Millisecond
 type Slots struct {
 	taken      chan struct{}
 	waiting    atomic.Int64
+	abandoned  atomic.Int64 // runs that have timed out, and still hold a slot
 	maxWaiting int64
 }
 
@@ -76,3 +77,13 @@ func (s *Slots) Release() {
 		<-s.taken
 	}
 }
+
+// CountAbandoned adds to the number of slots that are held by runs which have timed out.
+func (s *Slots) CountAbandoned(n int64) {
+	if s != nil {
+		s.abandoned.Add(n)
+	}
+}
+
+// Stuck reports whether such runs hold all slots.
+func (s *Slots) Stuck() bool { return s != nil && s.abandoned.Load() >= int64(cap(s.taken)) }
