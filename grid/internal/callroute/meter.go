@@ -41,9 +41,8 @@ type Run struct {
 // The cost of such a request grows with the time of the run's own reads. On a slow processor, or with the cold caches of a
 // member that passes most runs on, the handler would otherwise seem to compute for long enough, and never come back.
 func (r Run) paysWithoutReplica() bool {
-	further := time.Duration(max(r.Reads-1, 0))
-	own := min(r.Reading/(further+1), remoteRead) // a longer one has waited
-	return r.Time-r.Reading >= mediumRun+further*(remoteRead+remoteReadFactor*own)
+	own := min(r.Reading/time.Duration(max(r.Reads, 1)), remoteRead) // a longer one has waited
+	return r.Time-r.Reading >= mediumRun+time.Duration(max(r.Reads-1, 0))*(remoteRead+remoteReadFactor*own)
 }
 
 const (
