@@ -244,7 +244,7 @@ func methodLimit(instances []Instance) MethodLimit {
 	local, full := 0.0, false
 	for i := range instances {
 		if in, m := &instances[i], instances[i].MethodRates; m != nil {
-			total.Passed, total.Contended, total.Short, local = total.Passed+m.Passed, total.Contended+m.Contended, total.Short+m.Short, local+in.Completed
+			total.Passed, total.Contended, total.Short, local = total.Passed+m.Passed, total.Contended+m.Contended, total.Short+m.Short, local+in.ownCompleted()
 			full = full || in.CPU >= saturated && m.Passed > 0 && m.Own < in.CPU/4
 		}
 	}
@@ -257,6 +257,15 @@ func methodLimit(instances []Instance) MethodLimit {
 		return LimitMember
 	}
 	return ""
+}
+
+// ownCompleted returns the completed calls per second, less the share that has only waited for methods. Their runs are counted
+// already, and a route that calls a method for a hot key would otherwise weigh as much as that call.
+func (in *Instance) ownCompleted() float64 {
+	if in.Calling == 0 {
+		return in.Completed
+	}
+	return in.Completed * (1 - in.Calling/max(in.Running, in.Calling))
 }
 
 // blockedCalls returns the mean number of calls that wait for methods under a limit. On a worker they would wait just as
