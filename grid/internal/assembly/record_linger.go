@@ -73,7 +73,8 @@ func (w *lingeringWriter) adapt(ctx context.Context, b *datapump.Batch) {
 			load.changes, load.bytes = load.changes+1, load.bytes+len(c.Key)+len(c.Value)+len(c.Before)+len(c.Element)+len(c.Extra)
 		}
 	}
-	if load.within = time.Since(w.mu.since); load.within < w.CurrentLinger() {
+	load.within = time.Since(w.mu.since)
+	if load.within < w.CurrentLinger() {
 		return
 	}
 

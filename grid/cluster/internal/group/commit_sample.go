@@ -69,7 +69,8 @@ func (s *commitSampler) countHome(id space.PartitionID) {
 		s.homes = map[space.PartitionID]float64{}
 	}
 	s.homes[id]++
-	if s.sample.Busiest = max(s.sample.Busiest, s.homes[id]); s.sample.Total() >= maxSampled {
+	s.sample.Busiest = max(s.sample.Busiest, s.homes[id])
+	if s.sample.Total() >= maxSampled {
 		s.sample.Halve()
 		for home := range s.homes {
 			s.homes[home] /= 2

@@ -69,7 +69,8 @@ func (l *commandPrefetcher) hasRoom(n int) bool {
 
 // decode decodes the nth command of a scan, and adds its entries.
 func (l *commandPrefetcher) decode(n int, partitions *partitionTable, home space.PartitionID, command []byte) {
-	if l.looked = n + 1; partitions.get(home) == nil || len(command) > aheadBytes {
+	l.looked = n + 1
+	if partitions.get(home) == nil || len(command) > aheadBytes {
 		return
 	}
 	if l.ops == nil {

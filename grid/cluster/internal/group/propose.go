@@ -74,7 +74,8 @@ func (l *Leadership) enqueue(buf []byte, subs []rpc.Submission, stamps *Stamps, 
 	level := h.Control.State().Level
 	for next := 0; next < len(subs); {
 		first, n, at := next, batchLength(subs[next:], level), len(buf)
-		if next += n; n == 1 {
+		next += n
+		if n == 1 {
 			buf = l.appendStamped(buf, &subs[first], now, commit(first))
 		} else {
 			buf = l.appendBatch(buf, subs[first:next], now, func(i int) order.Stamp { return commit(first + i) })
@@ -94,7 +95,8 @@ func (l *Leadership) finish(w *outcomeCollector, first, n int, reply []byte, err
 			reply = slices.Clip(replies.Bytes(replies.Len()))
 		}
 		out := rpc.Applied(reply, index)
-		if out.Err = err; err == nil && len(reply) == 0 {
+		out.Err = err
+		if err == nil && len(reply) == 0 {
 			out.Err = &rpc.NotLeaderError{Group: h.ID} // the partition is not here
 		}
 		return out

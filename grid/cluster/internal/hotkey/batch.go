@@ -100,7 +100,8 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 	var left writeOverlay
 	steady := false // the last finished batch committed completely
 	calls := 0      // size of the larger of the last two batches, which tend to alternate
-	last, buffer := 0, new(commandBuffer)
+	last := 0       // size of the last one
+	buffer := new(commandBuffer)
 	for ahead != nil || sc.await(kq) {
 		p := kq.l.Partition(kq.first.partition)
 		if p == nil {
