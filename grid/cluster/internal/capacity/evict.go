@@ -227,7 +227,7 @@ var errOldDefinition = errors.New("cluster: a partition has an earlier definitio
 func (e *Evictor) sample(ctx context.Context, h *group.Group, pool *memoryPool, fraction float64, samples []eviction.Sample) ([]eviction.Sample, error) {
 	var found []space.Candidate
 	var stale error
-	first := len(samples)
+	first, began := len(samples), time.Now()
 	err := h.Raft.Inspect(ctx, func() {
 		for _, p := range group.SortedPartitions(h.FSM.All()) {
 			for _, def := range pool.spaces {
@@ -241,7 +241,7 @@ func (e *Evictor) sample(ctx context.Context, h *group.Group, pool *memoryPool, 
 				}
 				found = p.Candidates(found[:0], def.ID, int(fraction*float64(entries))+1, rand.Uint64())
 				for i := range found {
-					samples = append(samples, eviction.Sample{Candidate: found[i], Partition: p.ID(), Space: def.ID, Lot: rand.Uint32()})
+					samples = append(samples, eviction.Sample{Candidate: found[i], Partition: p.ID(), Space: def.ID, Lot: eviction.Lot(found[i].Key, began)})
 				}
 			}
 		}

@@ -3,6 +3,7 @@ package eviction
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/spacegrid/spacegrid/grid/space"
 )
@@ -23,7 +24,15 @@ type Sample struct {
 
 	Partition space.PartitionID
 	Space     space.ID
-	Lot       uint32 // a random number, by which the random policies choose
+	Lot       uint32 // the result of Lot, by which the random policies choose
+}
+
+// Lot returns a pseudo-random number for a key, which changes every second. All leaders thus rank the entries alike, as
+// they do under the other policies. With lots of its own, each would delete the whole excess before it saw the deletes of the others.
+func Lot(key []byte, now time.Time) uint32 {
+	const odd, half = 0x9e3779b97f4a7c15, 32
+	h := Hash(key) ^ uint64(now.Unix())*odd
+	return uint32((h ^ h>>half) * odd >> half)
 }
 
 // Plan is how much one choice deletes at most, and among how many entries it chooses.
