@@ -95,6 +95,18 @@ func (g *memoryRig) fill(entries int, pause time.Duration) {
 	}
 }
 
+// deleteDownTo deletes entries until so many are left. It then waits for the followers: while one still has the entries,
+// no merge is due, and the grid reports that it has settled.
+func (g *memoryRig) deleteDownTo(entries int) {
+	g.t.Helper()
+	r := g.nodes["a"].Router()
+	for ; g.written > entries; g.written-- {
+		key := ballastKey(r, g.written-1)
+		one(g.t, r, key, space.Op{Code: space.OpTake, Space: defaultSpace(g.t, r), Key: []byte(key)})
+	}
+	time.Sleep(time.Second)
+}
+
 // has checks that a member reads every entry.
 func (g *memoryRig) has(member string) {
 	g.t.Helper()
@@ -147,12 +159,8 @@ func TestMemorySplitsAndMergesGroups(t *testing.T) {
 		g.holds(75, 75, 75, 75)
 		g.has("d")
 
-		r := g.nodes["a"].Router()
 		// A partition's weight includes about one deleted entry, which at this size is most of the room below the mark.
-		for ; g.written > 4; g.written-- {
-			key := ballastKey(r, g.written-1)
-			one(t, r, key, space.Op{Code: space.OpTake, Space: defaultSpace(t, r), Key: []byte(key)})
-		}
+		g.deleteDownTo(4)
 		g.settledWith(scale.Fewest, 1)
 		g.has("d")
 	})
@@ -271,11 +279,7 @@ func TestANewGridSplitsOnlyForMemory(t *testing.T) {
 		g.holds(50, 50, 50, 50, 50, 50)
 		g.has("f")
 
-		r := g.nodes["a"].Router()
-		for ; g.written > 4; g.written-- {
-			key := ballastKey(r, g.written-1)
-			one(t, r, key, space.Op{Code: space.OpTake, Space: defaultSpace(t, r), Key: []byte(key)})
-		}
+		g.deleteDownTo(4)
 		g.settledWith(scale.Memory, 1)
 		g.has("f")
 	})
