@@ -2,20 +2,36 @@ package router
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/space"
 )
 
-// The shares of a group's calls that its members run. A leader has the most other work: it checks and replicates all
-// commands. A follower applies and stores them, and a spare member does neither. These make their processor times about
-// equal for a method that computes for 200 µs.
+// The processor time that a call takes, in percent of one run on a replica, as measured for a method that computes for 200 µs.
 const (
-	leaderShare   = 6
-	followerShare = 8
-	spareShare    = 11
+	leaderCost   = 20  // of the leader, which checks and replicates the command, wherever the call runs
+	followerCost = 13  // of each follower, which applies and stores it
+	spareRunCost = 135 // of a run on a spare member, which reads over the network
 )
+
+// runShares are the weights with which a group's calls go to its leader, to each follower and to each spare member.
+type runShares struct{ leader, follower, spare int }
+
+// sharesOf makes the processor times of the members equal (water-filling): each gets runs until it is as busy as the others.
+// So with many spare members, the leader gets none. Each spare member is shared by all groups.
+func sharesOf(followers, spares, groups int) runShares {
+	// runs returns the shares, in hundredths of a percent, that keep every member busy for so long.
+	runs := func(level int) runShares {
+		return runShares{100 * max(level-leaderCost, 0), 100 * max(level-followerCost, 0), 100 * 100 * level / spareRunCost / groups}
+	}
+	level := sort.Search(100+leaderCost, func(level int) bool {
+		s := runs(level)
+		return s.leader+followers*s.follower+spares*s.spare >= 100*100
+	})
+	return runs(level)
+}
 
 // spareMembers are the active members that hold no replica, as of one state.
 type spareMembers struct {
@@ -64,31 +80,30 @@ func (r *Router) followerFor(x *pendingInvocation, route callroute.Route) (contr
 	return chosen, chosen != leader
 }
 
-// runnerOf chooses among the voters of a group and the spare members, by the hash slot of a routing key, with weighted
-// shares. The calls for one key go to one member, whose replica has the latest write of that key soonest. Each spare
-// member is shared by all groups.
+// runnerOf chooses among the voters of a group and the spare members, by the hash slot of a routing key, with the weights
+// of sharesOf. The calls for one key go to one member, whose replica has the latest write of that key soonest.
 func runnerOf(slot int, g *control.Group, leader control.MemberID, spares []control.MemberID, groups int) control.MemberID {
-	share := func(x control.Replica) int {
-		switch {
-		case x.Role != control.Voter:
-			return 0
-		case x.Member == leader:
-			return leaderShare * groups
-		}
-		return followerShare * groups
-	}
-	total := spareShare * len(spares)
+	followers := 0
 	for _, x := range g.Replicas {
-		total += share(x)
+		if x.Role == control.Voter && x.Member != leader {
+			followers++
+		}
 	}
-	if total == 0 {
+	shares := sharesOf(followers, len(spares), groups)
+
+	// A group has ranges of slots, which Fibonacci hashing spreads evenly over the total.
+	const golden = 10125 // odd, and about 0.618 of space.Slots
+	at := slot * golden % space.Slots * (shares.leader + followers*shares.follower + len(spares)*shares.spare) / space.Slots
+	if at -= shares.leader; at < 0 {
 		return leader
 	}
-	at := slot % total
 	for _, x := range g.Replicas {
-		if at -= share(x); at < 0 {
+		if x.Role != control.Voter || x.Member == leader {
+			continue
+		}
+		if at -= shares.follower; at < 0 {
 			return x.Member
 		}
 	}
-	return spares[at/spareShare]
+	return spares[at/shares.spare]
 }
