@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -19,6 +20,8 @@ const (
 	// margin is how many times its own weight two groups must differ for a partition to move
 	// between them. Above 1, so that noise does not move it back.
 	margin = 1.25
+	// contentWeight is how many times more groupContent counts than the shares in the choice of a partition.
+	contentWeight = 16
 )
 
 // Weight is what a partition costs its group.
@@ -34,13 +37,14 @@ type Weight struct {
 // one that helps most first. Moves under way count as done.
 func Balance(s *State, groups int, weights []Weight) (moves []PartitionMove) {
 	table, share := s.tableAhead(), shares(weights)
-	sum := make([]float64, groups)
+	sum, content := make([]float64, groups), contentOf(weights, groups)
 	var homeless []int
 	for p, g := range table {
 		if int(g) > groups {
 			homeless = append(homeless, p)
 		} else {
 			sum[g-1] += share[p]
+			content.add(p, int(g)-1, 1)
 		}
 	}
 	lightest := func() int { return slices.Index(sum, slices.Min(sum)) }
@@ -48,6 +52,7 @@ func Balance(s *State, groups int, weights []Weight) (moves []PartitionMove) {
 		moves = append(moves, PartitionMove{Partition: space.PartitionID(p), From: table[p], To: GroupID(to + 1)})
 		table[p] = GroupID(to + 1)
 		sum[to] += share[p]
+		content.add(p, to, 1)
 	}
 	slices.SortStableFunc(homeless, func(a, b int) int {
 		return cmp.Or(compareBools(weights[a].Stays, weights[b].Stays), cmp.Compare(share[b], share[a]))
@@ -56,11 +61,14 @@ func Balance(s *State, groups int, weights []Weight) (moves []PartitionMove) {
 		move(p, lightest())
 	}
 	for {
-		to, best, most := lightest(), -1, 0.0
+		to, best, most := lightest(), -1, math.Inf(-1)
 		for p, g := range table {
 			gap := sum[g-1] - sum[to]
+			if gap <= margin*share[p] || g != s.Table[p] || weights[p].Stays {
+				continue
+			}
 			// The gain is what the sum of the squares of the groups' weights falls by.
-			if gain := share[p] * (gap - share[p]); gain >= most && gap > margin*share[p] && g == s.Table[p] && !weights[p].Stays {
+			if gain := share[p]*(gap-share[p]) + contentWeight*content.gain(p, int(g)-1, to); gain >= most {
 				best, most = p, gain
 			}
 		}
@@ -68,8 +76,43 @@ func Balance(s *State, groups int, weights []Weight) (moves []PartitionMove) {
 			return moves
 		}
 		sum[table[best]-1] -= share[best]
+		content.add(best, int(table[best])-1, -1)
 		move(best, to)
 	}
+}
+
+// groupContent has the groups' parts of all bytes, and of all load, each by itself. A share adds both to emptyBytes, so by
+// shares alone, a new group would get all partitions that are in use, and the old one keep the empty ones.
+type groupContent struct {
+	ofPartition, ofGroup [][2]float64
+}
+
+func contentOf(weights []Weight, groups int) groupContent {
+	c := groupContent{make([][2]float64, len(weights)), make([][2]float64, groups)}
+	all := total(weights)
+	bytes := max(all.Bytes-int64(len(weights))*emptyBytes, 1)
+	for p, w := range weights {
+		c.ofPartition[p][0] = float64(w.Bytes) / float64(bytes)
+		if all.Load >= busyLoad {
+			c.ofPartition[p][1] = w.Load / all.Load
+		}
+	}
+	return c
+}
+
+// add counts partition p so many times for the group with an index.
+func (c groupContent) add(p, group int, times float64) {
+	for i, part := range c.ofPartition[p] {
+		c.ofGroup[group][i] += times * part
+	}
+}
+
+// gain returns how much a move lowers the sum of the squares of the groups' parts. It is negative if the move overshoots.
+func (c groupContent) gain(p, from, to int) (gain float64) {
+	for i, part := range c.ofPartition[p] {
+		gain += part * (c.ofGroup[from][i] - c.ofGroup[to][i] - part)
+	}
+	return gain
 }
 
 // tableAhead returns the table as it is when the moves under way are decided.

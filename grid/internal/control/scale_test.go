@@ -165,6 +165,24 @@ func TestBalance(t *testing.T) {
 	}
 }
 
+// A new group gets half of the partitions that are in use, however little they hold, and half of the empty ones.
+func TestASplitDividesWhatIsInUse(t *testing.T) {
+	s := newScaled(t, 1, 0).State()
+	for _, each := range []Weight{{Bytes: 50 << 10}, {Bytes: 1 << 30}, {Load: 1000}, {Bytes: 50 << 10, Load: 1000}} {
+		const used = 26
+		weights := append(slices.Repeat([]Weight{each}, used), make([]Weight, 64-used)...)
+		moved := 0
+		for _, m := range Balance(s, 2, weights) {
+			if m.Partition < used {
+				moved++
+			}
+		}
+		if moved < used/2-1 || moved > used/2+1 {
+			t.Errorf("%+v: %d of %d partitions in use move", each, moved, used)
+		}
+	}
+}
+
 // A step names the replica that it takes out of the table.
 func TestAStepNamesWhatItRemoves(t *testing.T) {
 	c := newScaled(t, 3, 1)
