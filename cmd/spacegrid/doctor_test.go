@@ -69,7 +69,7 @@ func TestDoctorSaysWhoHoldsData(t *testing.T) {
 		Groups:     []overview.Group{{ID: 0, Replicas: on("a", "b", "c", "d")}, {ID: 1, Replicas: on("b", "c")}, {ID: 2, Replicas: on("c", "d")}},
 		Partitions: []overview.Partition{{Group: 1}, {Group: 2}},
 	}
-	if got, want := checkData(v).Says, "c holds all data; b, d each hold 50% of the data; a holds no data"; got != want {
+	if got, want := checkData(v).Says, "c holds all data; b, d each hold 50% of the partitions; a holds no data"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

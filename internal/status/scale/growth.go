@@ -85,5 +85,5 @@ func Holding(percent int) string {
 	case 100:
 		return "all data"
 	}
-	return fmt.Sprintf("%d%% of the data", percent)
+	return fmt.Sprintf("%d%% of the partitions", percent)
 }
