@@ -28,7 +28,11 @@ func (g *Grid) Explain(ctx context.Context, spaceName string, f Filter, limit in
 	if limit <= 0 {
 		limit = explainMost
 	}
-	e, err := g.router.Explain(ctx, cluster.Match{Space: def.ID, Template: template, Predicate: condition, Limit: limit, AllowScan: allowScan})
+	q := cluster.Match{Space: def.ID, Template: template, Predicate: condition, Limit: limit, AllowScan: allowScan}
+	if p, ok := g.handle.Routed(&def, template, condition); ok {
+		q.Partitions = []space.PartitionID{p}
+	}
+	e, err := g.router.Explain(ctx, q)
 	return e.Explanation, err
 }
 

@@ -76,7 +76,11 @@ func (h *Handle) Query(ctx context.Context, def *space.Definition, template, con
 	}
 	q := rpc.Match{Space: def.ID, Template: template, Predicate: condition, AllowScan: o.AllowScan, Whole: h.complete(def.ID)}
 	left := o.Limit
-	for _, partitions := range h.Router.Groups() {
+	groups := h.Router.Groups()
+	if p, ok := h.Routed(def, template, condition); ok {
+		groups = [][]space.PartitionID{{p}}
+	}
+	for _, partitions := range groups {
 		if len(partitions) == 0 {
 			continue
 		}
