@@ -182,6 +182,34 @@ func TestAGeneratedNameOutlastsTheLogs(t *testing.T) {
 	})
 }
 
+// Empty members that have seen a cluster, and lose sight of it before they are admitted, wait for it. They form no second one,
+// although there are as many as Expect.
+func TestJoinersThatLoseTheirClusterFormNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newRig(t, 2, NodeConfig{Dir: "/data", Partitions: 1, Groups: 1})
+		g.start("a", "b")
+		g.ready()
+		between := func(change func(a, b string)) {
+			for _, old := range []string{"a", "b"} {
+				for _, joiner := range []string{"c", "d"} {
+					change(old, joiner)
+					change(joiner, old)
+				}
+			}
+		}
+		between(g.net.Cut) // only gossip gets through, so nobody is admitted
+		g.start("c", "d")
+		time.Sleep(5 * time.Second)
+		between(g.gossip.Cut)
+		if time.Sleep(time.Minute); g.nodes["c"].Cluster.State().Formed() {
+			t.Fatal("the joiners have formed a cluster of their own")
+		}
+		between(g.net.Heal)
+		between(g.gossip.Heal)
+		g.eventually("all are in one cluster", func() bool { return len(g.nodes["c"].Cluster.State().Members) == 4 })
+	})
+}
+
 // Two clusters behind the same seeds both raise an alarm, which ends after one of them has stopped.
 func TestTwoClustersRaiseAnAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -88,10 +88,11 @@ type bootstrapper struct {
 	network  *PeerServer
 	plane    *ControlPlane
 	waiting  *admissionWait
+	seen     *seenCluster
 }
 
 func newBootstrapper(cp *ControlPlane) bootstrapper {
-	return bootstrapper{Env: cp.Env, identity: cp.identity, network: cp.network, plane: cp, waiting: &admissionWait{}}
+	return bootstrapper{Env: cp.Env, identity: cp.identity, network: cp.network, plane: cp, waiting: &admissionWait{}, seen: &seenCluster{}}
 }
 
 // run loops until this member is part of a cluster, and then updates its gossip metadata to say so.
@@ -148,12 +149,16 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		}
 	}
 	peers := f.network.Peers()
+	f.seen.note(peers)
 	for _, p := range peers {
 		if p.Flags&gossip.FlagAdmitted != 0 {
 			return f.waiting.explain(ctx, f.network, p.Member)
 		}
 	}
 	if err := f.plane.disk.checkPresent(peers); err != nil {
+		return err
+	}
+	if err := f.seen.checkEnded(peers); err != nil && !f.plane.disk.AcceptsLoss() {
 		return err
 	}
 	if slices.MinFunc(peers, func(a, b gossip.Peer) int { return cmp.Compare(a.Member, b.Member) }).Member != f.identity.ID {
