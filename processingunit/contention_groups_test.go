@@ -96,6 +96,48 @@ func TestASurgeAtAHotItemSharesCommits(t *testing.T) {
 	})
 }
 
+// One call in ten for a hot key also uses another group. The key's queue pauses for it, so it runs twice, and the others once.
+func TestRareCallsAcrossGroupsWasteNoBatches(t *testing.T) {
+	runOnSlowGroups(t, func(t *testing.T, c *gridtest.Cluster, dial func() *grid.Grid) {
+		var runs atomic.Int64
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters := processingunit.Space[counter](u, "counters")
+			addOne.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				runs.Add(1)
+				return r.run(tx, counters)
+			})
+			return u
+		})
+		const callers, calls, rare = 16, 20, 10
+		g, want := dial(), map[string]int{"hot": callers * calls}
+		var wg sync.WaitGroup
+		for caller := range callers {
+			carts := make([]cart, calls)
+			for i := range carts {
+				if carts[i].First = "hot"; (caller+i)%rare == 0 {
+					for n := range 4 {
+						name := fmt.Sprint(caller, "-", i, "-", n)
+						carts[i].Rest, want[name] = append(carts[i].Rest, name), 1
+					}
+				}
+			}
+			wg.Go(func() {
+				for _, r := range carts {
+					if _, err := addOne.Call(t.Context(), g, r); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if runs.Load() > callers*calls*5/4 {
+			t.Errorf("%d calls took %d runs", callers*calls, runs.Load())
+		}
+		wantCounts(t, g, want)
+	})
+}
+
 // Transactions and calls that search all groups, and each insert a match, take turns instead of aborting each other. Every
 // one has seen all inserts before its own.
 func TestSearchersAcrossGroupsTakeTurns(t *testing.T) {

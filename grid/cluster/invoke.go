@@ -74,7 +74,8 @@ type leaderCall struct {
 }
 
 func (x *leaderCall) collectFacts() {
-	x.facts = callroute.Facts{Place: callroute.Leader, Level: x.home.Level(), Retry: x.call.Repeat, Queued: x.h.hotKeys.HasQueue(&x.l.hotKeys, x.call)}
+	queued := x.h.hotKeys.HasQueue(&x.l.hotKeys, x.call)
+	x.facts = callroute.Facts{Place: callroute.Leader, Level: x.home.Level(), Tried: x.facts.Tried, Retry: x.call.Repeat, Queued: queued}
 	x.facts.Handler, x.meter = x.h.n.profile(x.call)
 }
 
@@ -82,13 +83,20 @@ func (x *leaderCall) collectFacts() {
 func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 	h, n := x.h, x.h.n
 	var passed func() // ends the count of a call that was passed on, also if it has come back
+	var resume func() // ends the pause of the key's queue
 	defer func() {
 		if passed != nil {
 			passed()
 		}
+		if resume != nil {
+			resume()
+		}
 	}()
 	for {
 		route, left := callroute.Choose(&x.facts), rpc.ErrLeaderOnly
+		if resume == nil && x.facts.PausesQueue(route) {
+			resume = h.hotKeys.Pause(ctx, &x.l.hotKeys, x.call)
+		}
 		switch route {
 		case callroute.Spread, callroute.ToFollower:
 			reply, passed, err = router.PassOn(ctx, n.router, h.ID, x.call)
@@ -103,7 +111,9 @@ func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 		if err == nil || !errors.Is(err, left) {
 			return reply, err
 		}
-		x.facts.Tried |= route
+		if x.facts.Tried |= route; route&callroute.InGroup != 0 {
+			x.collectFacts() // the calls that have run meanwhile may have changed the predictions
+		}
 	}
 }
 

@@ -202,6 +202,13 @@ func (f *Facts) NeedsTransact() bool {
 	return f.Hosted && f.Retry && !f.Confined
 }
 
+// PausesQueue reports whether the queue of a call's key should pause while the leader takes the call on a route. That holds
+// for a contended call that has left its group although few of its handler's calls do. If many do, they share batches in Transact.
+func (f *Facts) PausesQueue(next Route) bool {
+	contended := f.Queued || !f.untried(Queue|Routed)
+	return next&(Routed|Transact) != 0 && !f.untried(InGroup) && !f.LeavesGroup && contended
+}
+
 func (f *Facts) skipsGroup() bool { return f.NeedsTransact() || f.LeavesGroup }
 
 func (f *Facts) mayRoute() bool {

@@ -86,6 +86,26 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+func TestWhichCallsPauseAQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		facts Facts
+		next  Route
+		want  bool
+	}{
+		"it has left a queue":             {Facts{Tried: Queue}, Routed, true},
+		"its key has got a queue":         {Facts{Tried: Lane, Queued: true}, Routed, true},
+		"it has lost twice":               {Facts{Tried: Alone | Routed}, Transact, true},
+		"nothing contends":                {Facts{Tried: Lane}, Routed, false},
+		"it has yet to try its group":     {Facts{Queued: true}, Queue, false},
+		"a retry":                         {Facts{Queued: true, Retry: true}, Transact, false},
+		"many calls of its handler leave": {Facts{Tried: Queue, Handler: Handler{LeavesGroup: true}}, Transact, false},
+	} {
+		if got := c.facts.PausesQueue(c.next); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestMeter(t *testing.T) {
 	var m Meter
 	for _, step := range []struct {

@@ -111,6 +111,7 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left, buffer: buffer}
 		r.overlay.calls = calls
 		if ahead == nil {
+			sc.servePauses(kq)
 			r.owner, r.locked = sc.lock(kq)
 		}
 		if ahead == nil && sc.prioritize(kq) {
@@ -129,7 +130,7 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 		switch {
 		case !r.awaitInFlight():
 			steady = false
-		case steady && (r.cut || len(r.mu.served) >= LongBatch) && !r.searched && r.locked == nil && p.Level() >= space.LevelRows:
+		case steady && (r.cut || len(r.mu.served) >= LongBatch) && !r.searched && r.locked == nil && p.Level() >= space.LevelRows && sc.pausesOf(kq) == 0:
 			ahead, left = r.start(), r.overlay.successor()
 		case len(r.mu.served) > 0 || r.inFlight == nil:
 			steady = r.finish()

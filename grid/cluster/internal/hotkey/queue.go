@@ -130,6 +130,7 @@ type keyQueue struct {
 	lostConflict, urgent bool
 	// contended has the keys that the next batch locks, because transactions of clients use them too.
 	contended map[keylock.Key]keylock.Mode
+	pauses    []queuePause // that have not begun
 	// mergedInto is the queue that has absorbed this one.
 	mergedInto *keyQueue
 	closed     bool // the queue accepts no more calls

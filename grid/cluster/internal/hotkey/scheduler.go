@@ -175,20 +175,26 @@ func (sc *Scheduler) join(l Leader, k queueKey, q *queuedCall) error {
 	if !l.Serving() {
 		return &rpc.NotLeaderError{Group: sc.cfg.Group} // Release may have run already and would miss the call
 	}
-	kq := sc.queueOfLocked(l, k)
-	if kq == nil {
-		kq = &keyQueue{opened: q.number, l: l, wake: make(chan struct{}, 1)}
-		sc.addKeyLocked(kq, k)
-		kq.first = kq.keys[0]
-		sc.count.Add(1)
-		go sc.serveQueue(kq)
-	}
+	kq := sc.openLocked(l, k, q.number)
 	if len(kq.calls) >= rpc.MaxLine {
 		return rpc.ErrLineFull
 	}
 	kq.join(q)
 	wake.Signal(kq.wake)
 	return nil
+}
+
+// openLocked returns the queue of a key. If there is none, it starts one for the call with the given number.
+func (sc *Scheduler) openLocked(l Leader, k queueKey, number uint64) *keyQueue {
+	kq := sc.queueOfLocked(l, k)
+	if kq == nil {
+		kq = &keyQueue{opened: number, l: l, wake: make(chan struct{}, 1)}
+		sc.addKeyLocked(kq, k)
+		kq.first = kq.keys[0]
+		sc.count.Add(1)
+		go sc.serveQueue(kq)
+	}
+	return kq
 }
 
 // addKeyLocked makes a queue that of one more key.
@@ -245,6 +251,7 @@ func (sc *Scheduler) mergeLocked(kq, other *keyQueue) *keyQueue {
 	if other.opened < kq.opened {
 		kq, other = other, kq
 	}
+	kq.pauses, other.pauses = append(kq.pauses, other.pauses...), nil
 	sc.removeLocked(other)
 	for _, k := range other.keys {
 		sc.addKeyLocked(kq, k)
@@ -258,6 +265,10 @@ func (sc *Scheduler) removeLocked(kq *keyQueue) {
 		sc.count.Add(-1)
 	}
 	kq.closed = true
+	for _, p := range kq.pauses {
+		close(p.begun)
+	}
+	kq.pauses = nil
 	sc.clearUrgentLocked(kq)
 	for _, k := range kq.keys {
 		if all := slices.DeleteFunc(sc.mu.by[k.partition], func(x *keyQueue) bool { return x == kq }); len(all) == 0 {
@@ -333,7 +344,7 @@ func (sc *Scheduler) recordWrites(kq *keyQueue, x *writeOverlay, calls int) {
 	kq.last, kq.lingers = x, calls > 1
 }
 
-// await blocks until a call of the queue is ready. It returns false if the queue has closed, and
+// await blocks until a call of the queue is ready, or one waits for a pause. It returns false if the queue has closed, and
 // closes a queue that stays empty.
 func (sc *Scheduler) await(kq *keyQueue) bool {
 	idle := time.Now().Add(queueLinger)
@@ -345,7 +356,7 @@ func (sc *Scheduler) await(kq *keyQueue) bool {
 		case kq.closed:
 			sc.mu.Unlock()
 			return false
-		case some && wait <= 0:
+		case some && wait <= 0, len(kq.pauses) > 0:
 			sc.mu.Unlock()
 			return true
 		case !some && (!kq.lingers || !now.Before(idle)):
