@@ -7,9 +7,11 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strconv"
 
 	"github.com/spacegrid/spacegrid/internal/proof/apps"
 	"github.com/spacegrid/spacegrid/internal/proof/apps/workload"
+	"github.com/spacegrid/spacegrid/internal/status/scale"
 	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
@@ -18,9 +20,10 @@ const (
 	appPool        = 32
 
 	// The limits of an AppConfig keep a run to what one machine can hold.
-	appScaleMax    = 100
-	appExistingMax = 10_000_000
-	appPoolMax     = 1024
+	appScaleMax      = 100
+	appExistingMax   = 10_000_000
+	appPoolMax       = 1024
+	appWarehousesMax = 400
 )
 
 // The values of AppConfig.Entry.
@@ -56,12 +59,14 @@ type AppConfig struct {
 	// Sides are spacegrid and its peers: function-1, function-3, statements-1 and statements-3, which are named after
 	// their style and their number of PostgreSQL servers. Default all.
 	Sides []string
-	// Members and Workers are numbers of processes; default 3 and 0.
-	Members, Workers int
+	// Members are numbers of members, each of which is measured; default 3.
+	Members []int
+	// Workers is the number of workers; default 0.
+	Workers int
 	// Partitions is that of the grid; 0: see grid.Config.
 	Partitions int
-	// Groups is the number of raft groups; 0: see grid.Config.
-	Groups int
+	// Groups is a number of raft groups or a policy, as for spacegrid serve, whose default it has.
+	Groups string
 	// Entry names the processes over which the connections are spread evenly: all, members or workers. Default all.
 	Entry string
 	// Procs is GOMAXPROCS of each member and worker, and of the peer's HTTP server; default 1.
@@ -70,6 +75,8 @@ type AppConfig struct {
 	Pool int
 	// Scale multiplies the numbers of seats, items and warehouses; default 1.
 	Scale float64
+	// Warehouses, unless it is 0, is the number of TPC-C's warehouses at any Scale.
+	Warehouses int
 	// Existing is the number of orders that the sale and the shop have before a run; default none.
 	Existing int
 	// ProfileDir, if set, gets CPU and allocation profiles of every member and worker.
@@ -83,7 +90,9 @@ type AppConfig struct {
 }
 
 func (c AppConfig) withDefaults() (AppConfig, error) {
-	orDefault(&c.Members, 3)
+	if len(c.Members) == 0 {
+		c.Members = []int{3}
+	}
 	orDefault(&c.Entry, entryAll)
 	orDefault(&c.Procs, 1)
 	orDefault(&c.Pool, appPool)
@@ -104,14 +113,14 @@ func (c AppConfig) validate() error {
 	switch {
 	case c.Program == "":
 		return errNoProcesses
-	case c.Members < 1 || c.Members > scaleMembersMax:
-		return fmt.Errorf("bench: %d members (give 1 to %d)", c.Members, scaleMembersMax)
+	case slices.Min(c.Members) < 1 || slices.Max(c.Members) > scaleMembersMax:
+		return fmt.Errorf("bench: %v members (give 1 to %d)", c.Members, scaleMembersMax)
 	case c.Workers < 0 || c.Workers > scaleWorkersMax:
 		return fmt.Errorf("bench: %d workers (give 0 to %d)", c.Workers, scaleWorkersMax)
 	case c.Partitions < 0:
 		return fmt.Errorf("bench: %d partitions (give 1 or more, or 0 for the default)", c.Partitions)
-	case c.Groups < 0:
-		return fmt.Errorf("bench: %d raft groups (give 1 or more, or 0 for the default)", c.Groups)
+	case !validGroups(c.Groups):
+		return fmt.Errorf("bench: %q raft groups (give a number, memory, fewest, prefer-one or auto)", c.Groups)
 	case !slices.Contains([]string{entryAll, entryMembers, entryWorkers}, c.Entry):
 		return fmt.Errorf("bench: unknown entry %q (give all, members or workers)", c.Entry)
 	case c.Entry == entryWorkers && c.Workers == 0:
@@ -122,12 +131,19 @@ func (c AppConfig) validate() error {
 		return fmt.Errorf("bench: a pool of %d connections (give 1 to %d)", c.Pool, appPoolMax)
 	case !(c.Scale > 0 && c.Scale <= appScaleMax):
 		return fmt.Errorf("bench: a scale of %v (give more than 0 and at most %d)", c.Scale, appScaleMax)
+	case c.Warehouses < 0 || c.Warehouses > appWarehousesMax:
+		return fmt.Errorf("bench: %d warehouses (give 1 to %d, or 0 for those of the scale)", c.Warehouses, appWarehousesMax)
 	case c.Existing < 0 || c.Existing > appExistingMax:
 		return fmt.Errorf("bench: %d existing orders (give 0 to %d)", c.Existing, appExistingMax)
 	case c.Runs < 1 || c.Runs > runsMax:
 		return fmt.Errorf("bench: %d runs (give 1 to %d)", c.Runs, runsMax)
 	}
 	return nil
+}
+
+func validGroups(groups string) bool {
+	_, err := strconv.ParseUint(groups, 10, 8)
+	return err == nil || slices.Contains([]string{"", scale.Memory, scale.Fewest, scale.PreferOne, scale.Auto}, groups)
 }
 
 // App measures whole applications over HTTP: on a grid in front of PostgreSQL, and on PostgreSQL alone. Every run has new
@@ -155,19 +171,35 @@ func App(ctx context.Context, cfg AppConfig) (Report, error) {
 	return report, err
 }
 
-// appCell is one workload on one side, with its runs so far.
+// appCell is one workload on one side and one size of grid, with its runs so far.
 type appCell struct {
 	cfg      *AppConfig
 	workload *workload.Workload
 	side     appSide
+	members  int // 0 for a peer
 	runs     []AppRun
+}
+
+// place names the side, and the size of a grid if several are measured.
+func (c *appCell) place() string {
+	if c.side.isGrid() && len(c.cfg.Members) > 1 {
+		return fmt.Sprintf("%s-%d", c.side.name, c.members)
+	}
+	return c.side.name
 }
 
 func (c *AppConfig) cells() (cells []*appCell) {
 	for _, w := range apps.All() {
 		for _, side := range appSides {
-			if slices.Contains(c.Workloads, w.Name) && slices.Contains(c.Sides, side.name) {
-				cells = append(cells, &appCell{cfg: c, workload: w, side: side})
+			if !slices.Contains(c.Workloads, w.Name) || !slices.Contains(c.Sides, side.name) {
+				continue
+			}
+			sizes := []int{0}
+			if side.isGrid() {
+				sizes = c.Members
+			}
+			for _, members := range sizes {
+				cells = append(cells, &appCell{cfg: c, workload: w, side: side, members: members})
 			}
 		}
 	}
@@ -178,9 +210,9 @@ func (c *AppConfig) cells() (cells []*appCell) {
 func (c *AppConfig) entries(addrs []string) []string {
 	switch c.Entry {
 	case entryMembers:
-		return addrs[:c.Members]
+		return addrs[:len(addrs)-c.Workers]
 	case entryWorkers:
-		return addrs[c.Members:]
+		return addrs[len(addrs)-c.Workers:]
 	}
 	return addrs
 }
@@ -193,12 +225,20 @@ func (c *AppConfig) describe(report *Report, cells []*appCell) {
 	}
 	report.notef("app: %d connections, %s; warm-up %v, then %v of requests; scale %v, %s existing orders",
 		c.Load.Clients, loop, c.Load.Warmup, c.Load.Duration, c.Scale, grouped(float64(c.Existing)))
-	for _, cell := range cells {
-		report.notef("app: %s is %s", cell.workload.Name, cell.workload.Summary)
+	if c.Warehouses > 0 {
+		report.notef("app: TPC-C has %d warehouses", c.Warehouses)
+	}
+	for i, cell := range cells {
+		if i == 0 || cell.workload != cells[i-1].workload {
+			report.notef("app: %s is %s", cell.workload.Name, cell.workload.Summary)
+		}
 	}
 	if slices.Contains(c.Sides, thisBuild) {
-		report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", thisBuild, c.Members, c.Workers, c.Procs)
-		report.notef("app: requests enter evenly at %d of these processes (%s)", len(c.entries(make([]string, c.Members+c.Workers))), c.Entry)
+		for _, members := range c.Members {
+			place := (&appCell{cfg: c, side: appSides[0], members: members}).place()
+			report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", place, members, c.Workers, c.Procs)
+			report.notef("app: requests enter evenly at %d of these processes (%s)", len(c.entries(make([]string, members+c.Workers))), c.Entry)
+		}
 	}
 	if slices.ContainsFunc(c.Sides, func(side string) bool { return side != thisBuild }) {
 		report.notef("app: a peer is net/http with GOMAXPROCS=%d and a pool of %d connections, on 1 PostgreSQL server or on 3 with quorum commit", c.Procs, c.Pool)
@@ -206,8 +246,8 @@ func (c *AppConfig) describe(report *Report, cells []*appCell) {
 	if c.Partitions > 0 {
 		report.notef("app: the number of partitions is set to %d", c.Partitions)
 	}
-	if c.Groups > 0 {
-		report.notef("app: the number of raft groups is set to %d", c.Groups)
+	if c.Groups != "" {
+		report.notef("app: the raft groups are set to %s", c.Groups)
 	}
 	if c.ProfileDir != "" {
 		report.notef("app: the processor times include profiling; the profiles are in %s", c.ProfileDir)
@@ -221,10 +261,10 @@ func (c *AppConfig) measure(ctx context.Context, cells []*appCell) error {
 	p, order := plan{progress: c.Progress}, slices.Clone(cells)
 	for turn := range c.Runs {
 		for _, cell := range order {
-			p.sayf("%s at %s, run %d of %d", cell.workload.Name, cell.side.name, turn+1, c.Runs)
+			p.sayf("%s at %s, run %d of %d", cell.workload.Name, cell.place(), turn+1, c.Runs)
 			run, err := cell.measure(ctx, turn)
 			if err != nil {
-				return fmt.Errorf("%s at %s: %w", cell.workload.Name, cell.side.name, err)
+				return fmt.Errorf("%s at %s: %w", cell.workload.Name, cell.place(), err)
 			}
 			p.sayf("  %s requests/s, servers %s µs, database %s µs", grouped(run.PerSecond), microText(run.serversCPU()), microText(run.databaseCPU()))
 			cell.runs = append(cell.runs, run)

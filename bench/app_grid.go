@@ -20,16 +20,24 @@ type appGrid struct {
 	db        *appDatabase
 	unit      string // also the name of its sink and its reader
 	processes []*saleProcess
+	started   []*appMember
 	client    *grid.Grid
+}
+
+// appMember is a member, which keeps its addresses and its data if it is started again.
+type appMember struct {
+	Member
+	routes  string // the address of the application's routes
+	process *saleProcess
 }
 
 func (g *appGrid) start(ctx context.Context) ([]string, error) {
 	g.unit = g.workload.Unit().Name()
-	plans, err := planMembers(ctx, g.cfg.Members)
+	plans, err := planMembers(ctx, g.members)
 	if err != nil {
 		return nil, err
 	}
-	processes := g.cfg.Members + g.cfg.Workers
+	processes := g.members + g.cfg.Workers
 	free, err := ports.Free(ctx, processes+g.cfg.Workers)
 	if err != nil {
 		return nil, err
@@ -38,11 +46,8 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 	var peers []string
 	for i, plan := range plans {
 		peers = append(peers, plan.Listen)
-		_, err := g.launch(plan.Name, roleMember, plan.HTTP, func(dir string) []string {
-			plan.Dir, plan.Groups = filepath.Join(dir, "data"), g.cfg.Groups
-			return append(ServeArgs(plan)[1:], "--app", routes[i], "--database", "env:DATABASE_URL", fmt.Sprint("--partitions=", g.cfg.Partitions))
-		})
-		if err != nil {
+		g.started = append(g.started, &appMember{Member: plan, routes: routes[i]})
+		if err := g.startMember(g.started[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -61,11 +66,25 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 	}
 	// A worker attaches to the member with the fewest. Workers that start together would choose at random.
 	for i, addr := range workersHTTP {
-		if err := g.startWorker(ctx, fmt.Sprintf("worker-%d", i+1), addr, routes[g.cfg.Members+i], peers); err != nil {
+		if err := g.startWorker(ctx, fmt.Sprintf("worker-%d", i+1), addr, routes[g.members+i], peers); err != nil {
 			return nil, err
 		}
 	}
 	return g.cfg.entries(routes), nil
+}
+
+// startMember starts the process of a member, and does not wait for it.
+func (g *appGrid) startMember(m *appMember) (err error) {
+	m.process, err = g.launch(m.Name, roleMember, m.HTTP, func(dir string) []string {
+		orDefault(&m.Dir, filepath.Join(dir, "data"))
+		flags := ServeArgs(m.Member)[1:]
+		flags = append(flags, "--app", m.routes, "--database", "env:DATABASE_URL", fmt.Sprint("--partitions=", g.cfg.Partitions))
+		if g.cfg.Groups != "" {
+			flags = append(flags, "--groups", g.cfg.Groups)
+		}
+		return flags
+	})
+	return err
 }
 
 func (g *appGrid) startWorker(ctx context.Context, name, httpAddr, routes string, members []string) error {

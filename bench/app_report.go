@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -17,7 +18,11 @@ const (
 // AppResult is one workload on one side.
 type AppResult struct {
 	Workload string `json:"workload"`
-	Side     string `json:"side"`
+	// Side has the number of members appended, as in spacegrid-6, if several were measured.
+	Side string `json:"side"`
+	// Members and Workers are 0 for a peer.
+	Members int `json:"members"`
+	Workers int `json:"workers"`
 	// Runs are in the order of their turns.
 	Runs []AppRun `json:"runs"`
 	// PerSecond summarizes their rates. ServersCPU is the processor time of the members and workers, or of the peer's HTTP
@@ -28,6 +33,8 @@ type AppResult struct {
 	// Capacity is one second divided by the time of the busiest member or worker, which models a core for each process. For a
 	// peer it is that of the HTTP server or of the busiest PostgreSQL server.
 	Capacity Spread `json:"capacity_per_second"`
+	// RelativeCapacity divides its median by that of the workload on the first size of grid. It is 0 for a peer.
+	RelativeCapacity float64 `json:"relative_capacity"`
 }
 
 // AppRun is one run of an application.
@@ -92,24 +99,46 @@ type AppRatio struct {
 func (r *Report) addApps(cells []*appCell) {
 	cells = slices.DeleteFunc(slices.Clone(cells), func(c *appCell) bool { return len(c.runs) == 0 })
 	for _, c := range cells {
-		r.Apps = append(r.Apps, AppResult{
-			Workload: c.workload.Name, Side: c.side.name, Runs: c.runs,
-			PerSecond: c.spread((*AppRun).rate), ServersCPU: c.spread((*AppRun).serversCPU), DatabaseCPU: c.spread((*AppRun).databaseCPU),
-			Capacity: c.spread((*AppRun).capacity),
-		})
+		r.Apps = append(r.Apps, c.result(cells))
 		for _, other := range cells {
 			against := c.workload.Name
 			if other.side.isGrid() {
 				against = c.workload.Baseline
 			}
-			if c.side.isGrid() && other.workload.Name == against {
+			if c.side.isGrid() && other.workload.Name == against && (!other.side.isGrid() || other.members == c.members) {
 				r.AppRatios = append(r.AppRatios, AppRatio{
-					Workload: c.workload.Name, Side: c.side.name, AgainstWorkload: against, AgainstSide: other.side.name,
+					Workload: c.workload.Name, Side: c.place(), AgainstWorkload: against, AgainstSide: other.place(),
 					PerSecond: c.ratio(other, (*AppRun).rate), DatabaseCPU: c.ratio(other, (*AppRun).databaseCPU),
 				})
 			}
 		}
 	}
+}
+
+// result summarizes the runs of c, which is one of cells.
+func (c *appCell) result(cells []*appCell) AppResult {
+	a := AppResult{
+		Workload: c.workload.Name, Side: c.place(), Runs: c.runs,
+		PerSecond: c.spread((*AppRun).rate), ServersCPU: c.spread((*AppRun).serversCPU), DatabaseCPU: c.spread((*AppRun).databaseCPU),
+		Capacity: c.spread((*AppRun).capacity),
+	}
+	if c.side.isGrid() {
+		first := cells[slices.IndexFunc(cells, func(o *appCell) bool { return o.workload == c.workload && o.side.isGrid() })]
+		a.Members, a.Workers = c.members, c.cfg.Workers
+		a.RelativeCapacity = quotient(a.Capacity.Median, first.spread((*AppRun).capacity).Median)
+	}
+	return a
+}
+
+// PlotApps draws the capacities of [App] on a grid against the number of processes, as SVG, with a line for each workload.
+func PlotApps(w io.Writer, results []AppResult) error {
+	var capacities []Capacity
+	for i := range results {
+		if a := &results[i]; a.Members > 0 {
+			capacities = append(capacities, Capacity{Target: a.Workload, Members: a.Members + a.Workers, Capacity: a.Capacity})
+		}
+	}
+	return plotCapacities(w, "requests", capacities)
 }
 
 func (c *appCell) spread(figure func(*AppRun) float64) Spread {
@@ -156,6 +185,12 @@ func writeApps(b *strings.Builder, results []AppResult, ratios []AppRatio) {
 			words = append(words, fmt.Sprintf("%s %s µs", p.Name, microText(p.CPU)))
 		}
 		fmt.Fprintf(b, "%s at %s: %s\n", a.Workload, a.Side, strings.Join(words, ", "))
+	}
+	for i := 1; i < len(results); i++ {
+		if a := &results[i]; a.Members > 0 && results[i-1].Workload == a.Workload {
+			fmt.Fprintf(b, "capacity  %s at %s: %.2f × that of the first size (%s to %s a second)\n",
+				a.Workload, a.Side, a.RelativeCapacity, grouped(a.Capacity.Low), grouped(a.Capacity.High))
+		}
 	}
 	for _, x := range ratios {
 		fmt.Fprintf(b, "ratio  %s at %s ÷ %s at %s: rate %s, time of the database %s\n",

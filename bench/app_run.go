@@ -74,7 +74,7 @@ func (c *appCell) measure(ctx context.Context, turn int) (run AppRun, err error)
 func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, appStepTimeout)
 	defer cancel()
-	size := workload.Size{Scale: t.cfg.Scale, Existing: t.cfg.Existing}
+	size := workload.Size{Scale: t.cfg.Scale, Existing: t.cfg.Existing, Warehouses: t.cfg.Warehouses}
 	if t.db, err = startAppDatabase(ctx, t.appCell, size); err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (t *appTrial) start(ctx context.Context, turn int) (err error) {
 		return err
 	}
 	if t.side.isGrid() {
-		t.profiles = saleProfiler{dir: t.cfg.ProfileDir, prefix: fmt.Sprintf("%s.run-%d", t.workload.Name, turn+1), processes: g.processes}
+		t.profiles = saleProfiler{dir: t.cfg.ProfileDir, prefix: fmt.Sprintf("%s.members-%d.run-%d", t.workload.Name, t.members, turn+1), processes: g.processes}
 	}
 	if err := errors.Join(t.servers.catchUp(ctx), t.awaitIdle(ctx)); err != nil {
 		return err

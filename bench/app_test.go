@@ -3,6 +3,7 @@ package bench
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -38,10 +39,11 @@ func TestAppRefusesSettings(t *testing.T) {
 	for want, cfg := range map[string]AppConfig{
 		`unknown workload "sale"`: {Workloads: []string{"sale"}},
 		`unknown side "postgres"`: {Sides: []string{"postgres"}},
-		"16 members":              {Members: 16},
+		"[3 16] members":          {Members: []int{3, 16}},
 		"-1 workers":              {Workers: -1},
 		"-1 partitions":           {Partitions: -1},
-		"-1 raft groups":          {Groups: -1},
+		`"few" raft groups`:       {Groups: "few"},
+		"-1 warehouses":           {Warehouses: -1},
 		`unknown entry "leader"`:  {Entry: "leader"},
 		"there are none":          {Entry: "workers"},
 		"GOMAXPROCS of -1":        {Procs: -1},
@@ -60,7 +62,7 @@ func TestAppRefusesSettings(t *testing.T) {
 
 // The grid is compared with each peer of its workload and with its own baseline, within each turn.
 func TestAppRatios(t *testing.T) {
-	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-3"}}
+	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-3"}, Members: []int{3}}
 	cells := cfg.cells()
 	for i, rates := range [][]float64{{100, 300, 200}, {1000, 1000, 400}, {400, 400, 400}, {}} {
 		for _, rate := range rates {
@@ -90,6 +92,36 @@ func TestAppRatios(t *testing.T) {
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, &text)
+		}
+	}
+}
+
+// Each size of grid is compared with the first, and with its own baseline. The plot has a line for each workload.
+func TestAppSizes(t *testing.T) {
+	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-1"}, Members: []int{3, 6}}
+	cells := cfg.cells()
+	for i, busiest := range []float64{100, 50, 10, 80, 100, 10} {
+		cells[i].runs = []AppRun{{Requests: 1, PerSecond: 1, Processes: []ProcessCost{{Role: roleLeader, CPU: busiest}, {Role: roleDatabase, CPU: 1}}}}
+	}
+	var report Report
+	report.addApps(cells)
+	var text, plot strings.Builder
+	if err := errors.Join(report.WriteText(&text), PlotApps(&plot, report.Apps)); err != nil {
+		t.Fatal(err)
+	}
+	for want, times := range map[string]int{
+		"capacity  ":                            2,
+		"hold at spacegrid-6: 2.00 ×":           1,
+		"hold-no-search at spacegrid-6: 0.80 ×": 1,
+		"÷ hold-no-search at spacegrid-6":       1,
+		"<polyline":                             2,
+		"<circle":                               4,
+		">20,000<":                              1,
+		">requests a second":                    1,
+		"%!":                                    0,
+	} {
+		if all := text.String() + plot.String(); strings.Count(all, want) != times {
+			t.Errorf("want %q %d times in:\n%s", want, times, all)
 		}
 	}
 }

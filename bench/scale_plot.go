@@ -42,6 +42,11 @@ func seriesOf(capacities []Capacity) (all []capacitySeries) {
 
 // PlotCapacities draws the capacities of [Scale] against the number of processes, as SVG. Both axes start at zero.
 func PlotCapacities(w io.Writer, capacities []Capacity) error {
+	return plotCapacities(w, "sales", capacities)
+}
+
+// plotCapacities is PlotCapacities with the name of what a capacity counts.
+func plotCapacities(w io.Writer, unit string, capacities []Capacity) error {
 	const width, left, right, top, floor, legend, pitch = 640, 40, 600, 70, 300, 360, 18
 	colours := []string{"#2f6fb3", "#c8553d", "#3a8f5c", "#8458a8", "#b8860b", "#555"}
 	processes, highest := 1, 1.0
@@ -54,9 +59,9 @@ func PlotCapacities(w io.Writer, capacities []Capacity) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12" text-anchor="middle">
 <rect width="100%%" height="100%%" fill="#fff"/>
-<text x="%[3]d" y="24" font-weight="bold">capacity</text><text x="%[3]d" y="40">sales a second, with a core for each process</text>
-<path d="M%d %dV%dH%d" fill="none" stroke="#888"/><text x="%[3]d" y="%[8]d">members and workers</text>
-`, width, legend+pitch*len(series), width/2, left, top, floor, right, floor+36)
+<text x="%[3]d" y="24" font-weight="bold">capacity</text><text x="%[3]d" y="40">%[9]s a second, with a core for each process</text>
+<path d="M%[4]d %dV%dH%d" fill="none" stroke="#888"/><text x="%[3]d" y="%[8]d">members and workers</text>
+`, width, legend+pitch*len(series), width/2, left, top, floor, right, floor+36, unit)
 	for n := range processes + 1 {
 		fmt.Fprintf(&b, `<text x="%d" y="%d">%d</text>`, x(n), floor+16, n)
 	}

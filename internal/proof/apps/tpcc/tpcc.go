@@ -12,6 +12,7 @@
 package tpcc
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -55,7 +56,7 @@ type population struct{ warehouses, items, customers int64 }
 
 func populationOf(size workload.Size) population {
 	rows := func(most int) int64 { return int64(min(most, max(leastRows, size.Of(most)))) }
-	return population{warehouses: int64(size.Of(usualWarehouses)), items: rows(mostItems), customers: rows(mostCustomers)}
+	return population{warehouses: int64(cmp.Or(size.Warehouses, size.Of(usualWarehouses))), items: rows(mostItems), customers: rows(mostCustomers)}
 }
 
 // names is the number of last names.

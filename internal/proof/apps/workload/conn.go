@@ -38,6 +38,8 @@ type Conn struct {
 	// CheckID makes Do send the next write that succeeds again. It must get the same response, so an implementation that
 	// ignores request ids cannot pass.
 	CheckID bool
+	// Server, if set, returns the address for each later connection. A request whose connection fails is then repeated.
+	Server func() string
 
 	session Session
 	addr    string
@@ -120,10 +122,12 @@ func (c *Conn) send(ctx context.Context) (status int, err error) {
 		if err = c.write(ctx); err == nil {
 			status, err = c.receive()
 		}
-		if err != nil {
+		switch {
+		case err != nil && (c.Server == nil || ctx.Err() != nil):
 			return 0, fmt.Errorf("workload: %s: %w", c.request.Target, err)
-		}
-		if status != http.StatusBadGateway && status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout {
+		case err != nil:
+			c.closing = true
+		case status != http.StatusBadGateway && status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout:
 			return status, nil
 		}
 		c.Retries++
@@ -137,6 +141,9 @@ func (c *Conn) send(ctx context.Context) (status int, err error) {
 func (c *Conn) write(ctx context.Context) error {
 	if c.closing {
 		_ = c.Close() // the server is done with it
+		if c.Server != nil {
+			c.addr = c.Server()
+		}
 		if err := c.dial(ctx); err != nil {
 			return err
 		}

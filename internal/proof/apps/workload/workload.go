@@ -34,6 +34,8 @@ type Size struct {
 	Scale float64
 	// Existing is the number of earlier orders.
 	Existing int
+	// Warehouses, unless it is 0, replaces the scaled number of warehouses.
+	Warehouses int
 }
 
 // Of scales a usual number, to at least 1.

@@ -38,6 +38,11 @@ func faults() []Suite {
 			),
 		},
 		{
+			Name: "growth-tpcc", About: "TPC-C on routed tables under kills, while 3 members grow to 9 and shrink again; its conditions must hold",
+			Kind: Long, Needs: []Need{postgres}, Cores: Computes, Usual: 5 * minute,
+			steps: runs(proof("./bench", "^TestTPCCSurvivesResizing$", uncached+"-app.resize")),
+		},
+		{
 			Name: "chaos-resize", About: "the serializability workloads under kills, while 3 members grow to 5 and shrink again",
 			Kind: Long, Needs: lab, Cores: Waits, Usual: 7 * minute, Builds: binary,
 			steps: runs(

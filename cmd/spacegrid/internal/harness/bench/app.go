@@ -2,6 +2,7 @@ package bench
 
 import (
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ import (
 
 func appCommand(a *cli.App) *cobra.Command {
 	var cfg bench.AppConfig
+	var plot string
 	c := &cobra.Command{
 		Use:   "app",
 		Short: "Measure whole applications, on a grid and on PostgreSQL alone",
@@ -29,7 +31,8 @@ report has the processor time of every process, and the capacity: one second div
 the time of the busiest one. It needs Linux and PostgreSQL.`,
 		Example: `  spacegrid bench app --workloads hold --sides spacegrid,function-3 --runs 3
   spacegrid bench app --workloads hold --sides spacegrid,function-1 --rate 1000
-  spacegrid bench app --workloads shop --sides spacegrid --profile profiles`,
+  spacegrid bench app --workloads shop --sides spacegrid --profile profiles
+  spacegrid bench app --workloads tpcc-routed --sides spacegrid --members 3,6,9 --groups fewest --warehouses 24 --scale 0.25 --plot tpcc.svg`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if cfg.Program, err = os.Executable(); err != nil {
@@ -37,6 +40,9 @@ the time of the busiest one. It needs Linux and PostgreSQL.`,
 			}
 			cfg.Progress = progress(a)
 			report, err := bench.App(c.Context(), cfg)
+			if err == nil {
+				err = writePlot(plot, func(w io.Writer) error { return bench.PlotApps(w, report.Apps) })
+			}
 			return errors.Join(showReport(a, &report), err)
 		},
 	}
@@ -48,16 +54,18 @@ the time of the busiest one. It needs Linux and PostgreSQL.`,
 	p.DurationVar(&cfg.Load.Duration, "duration", 10*time.Second, "how long each run sends requests")
 	p.DurationVar(&cfg.Load.Warmup, "warmup", time.Second, "how long nothing is counted before that")
 	p.IntVar(&cfg.Runs, "runs", 1, "how often each workload is measured on each side, in turns; the report has the medians")
-	p.IntVar(&cfg.Members, "members", 3, "durable members")
+	p.IntSliceVar(&cfg.Members, "members", []int{3}, "numbers of durable members, which are measured in turns")
 	p.IntVar(&cfg.Workers, "workers", 0, "workers")
 	p.StringVar(&cfg.Entry, "entry", "all", "processes over which the connections are spread evenly: all, members or workers")
-	p.IntVar(&cfg.Groups, "groups", 0, "raft groups (default: as for spacegrid serve)")
+	p.StringVar(&cfg.Groups, "groups", "", "raft groups: a number or a policy such as fewest (default: as for spacegrid serve)")
 	p.IntVar(&cfg.Partitions, "partitions", 0, "partitions (default: as for spacegrid serve)")
 	p.IntVar(&cfg.Procs, "gomaxprocs", 1, "GOMAXPROCS of each member and worker, and of a peer's HTTP server")
 	p.IntVar(&cfg.Pool, "pool", 32, "connections of a peer to PostgreSQL")
 	p.Float64Var(&cfg.Scale, "scale", 1, "factor for the numbers of seats, items and warehouses")
+	p.IntVar(&cfg.Warehouses, "warehouses", 0, "warehouses of TPC-C (default: 4 times --scale); a scale below 1 still makes each one smaller")
 	p.IntVar(&cfg.Existing, "existing", 0, "orders that the sale and the shop have before a run")
 	p.StringVar(&cfg.ProfileDir, "profile", "", "directory that gets CPU and allocation profiles of each member and worker")
+	p.StringVar(&plot, "plot", "", "file to draw each workload's capacity against processes into, as SVG")
 	return c
 }
 

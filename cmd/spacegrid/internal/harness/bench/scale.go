@@ -3,6 +3,7 @@ package bench
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -42,11 +43,8 @@ or worker, which models a core for each process. It needs Linux.`,
 			}
 			cfg.Progress = progress(a)
 			report, err := bench.Scale(c.Context(), cfg)
-			if err == nil && plot != "" {
-				var svg bytes.Buffer
-				if err = bench.PlotCapacities(&svg, report.Scale); err == nil {
-					err = os.WriteFile(plot, svg.Bytes(), 0o644)
-				}
+			if err == nil {
+				err = writePlot(plot, func(w io.Writer) error { return bench.PlotCapacities(w, report.Scale) })
 			}
 			return errors.Join(showReport(a, &report), err)
 		},
@@ -74,6 +72,18 @@ or worker, which models a core for each process. It needs Linux.`,
 	p.IntVar(&cfg.Runs, "runs", 1, "how often each configuration is measured; the report has the median")
 	c.MarkFlagsMutuallyExclusive("items", "hot")
 	return c
+}
+
+// writePlot draws into the file at path, unless that is empty.
+func writePlot(path string, draw func(io.Writer) error) error {
+	if path == "" {
+		return nil
+	}
+	var svg bytes.Buffer
+	if err := draw(&svg); err != nil {
+		return err
+	}
+	return os.WriteFile(path, svg.Bytes(), 0o644)
 }
 
 // saleCommand is the program that member.Main makes of the unit of bench scale, with that program's flags. Before
