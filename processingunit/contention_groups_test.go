@@ -138,6 +138,50 @@ func TestRareCallsAcrossGroupsWasteNoBatches(t *testing.T) {
 	})
 }
 
+// Calls across groups that hang stop the queue of their key once, and not each in turn.
+func TestHangingCallsAcrossGroupsStopAQueueOnce(t *testing.T) {
+	runOnSlowGroups(t, func(t *testing.T, c *gridtest.Cluster, dial func() *grid.Grid) {
+		released := make(chan struct{})
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			counters := processingunit.Space[counter](u, "counters")
+			addOne.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				n, err := r.run(tx, counters)
+				if err == nil && len(r.Rest) > 0 {
+					<-released
+				}
+				return n, err
+			})
+			return u
+		})
+		const callers, calls, hanging = 16, 20, 8
+		g, began := dial(), time.Now()
+		var local, across sync.WaitGroup
+		for caller := range callers {
+			local.Go(func() {
+				for i := range calls {
+					if caller < hanging && i == calls/2 {
+						r := cart{First: "hot"}
+						for n := range 20 {
+							r.Rest = append(r.Rest, fmt.Sprint(caller, "-", n))
+						}
+						across.Go(func() { _, _ = addOne.Call(t.Context(), g, r) }) // it may run out of time
+					}
+					if _, err := addOne.Call(t.Context(), g, cart{First: "hot"}); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		local.Wait()
+		if took := time.Since(began); took > 4*time.Second {
+			t.Errorf("the calls within the group took %v", took)
+		}
+		close(released)
+		across.Wait()
+	})
+}
+
 // Transactions and calls that search all groups, and each insert a match, take turns instead of aborting each other. Every
 // one has seen all inserts before its own.
 func TestSearchersAcrossGroupsTakeTurns(t *testing.T) {

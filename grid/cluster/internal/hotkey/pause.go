@@ -19,6 +19,9 @@ const (
 	maxPauses = 32
 	// pauseTime is how long a queue waits for such a call, as it would for the call's locks.
 	pauseTime = keylock.Lease
+	// pauseBackoff is how long no queue pauses after a call has used up pauseTime (a circuit breaker). Another group may be
+	// down, which must not stop the calls that stay in this one.
+	pauseBackoff = 10 * pauseTime
 )
 
 // queuePause is one call's exclusive turn at a queue.
@@ -41,7 +44,7 @@ func (sc *Scheduler) Pause(ctx context.Context, l Leader, call *rpc.Invocation) 
 func (sc *Scheduler) requestPause(l Leader, k queueKey, p queuePause) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	if !l.Serving() {
+	if !l.Serving() || time.Now().Before(sc.mu.pausesFrom) {
 		return false
 	}
 	kq := sc.openLocked(l, k, sc.arrivals.Add(1))
@@ -72,10 +75,27 @@ func (sc *Scheduler) servePauses(kq *keyQueue) {
 		select {
 		case <-p.ended:
 		case <-limit.C:
+			sc.suspendPauses(kq)
 		case <-sc.ctx.Done():
 		}
 		limit.Stop()
 	}
+}
+
+// suspendPauses lets the calls that wait for a pause of a queue run beside it, and so all others for pauseBackoff.
+func (sc *Scheduler) suspendPauses(kq *keyQueue) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.mu.pausesFrom = time.Now().Add(pauseBackoff)
+	kq.releasePauses()
+}
+
+// releasePauses ends the waits for pauses that have not begun. The scheduler's mutex must be held.
+func (kq *keyQueue) releasePauses() {
+	for _, p := range kq.pauses {
+		close(p.begun)
+	}
+	kq.pauses = nil
 }
 
 // nextPause removes and returns the first pause of a queue. A queue that has closed has none.

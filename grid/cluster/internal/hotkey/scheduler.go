@@ -51,6 +51,8 @@ type Scheduler struct {
 	mu struct {
 		sync.Mutex
 		by map[space.PartitionID][]*keyQueue // by the partitions of their keys; oldest first
+		// pausesFrom is the end of pauseBackoff.
+		pausesFrom time.Time
 	}
 }
 
@@ -265,10 +267,7 @@ func (sc *Scheduler) removeLocked(kq *keyQueue) {
 		sc.count.Add(-1)
 	}
 	kq.closed = true
-	for _, p := range kq.pauses {
-		close(p.begun)
-	}
-	kq.pauses = nil
+	kq.releasePauses()
 	sc.clearUrgentLocked(kq)
 	for _, k := range kq.keys {
 		if all := slices.DeleteFunc(sc.mu.by[k.partition], func(x *keyQueue) bool { return x == kq }); len(all) == 0 {
