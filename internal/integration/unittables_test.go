@@ -288,7 +288,8 @@ func TestADeploymentFailsOrWaits(t *testing.T) {
 
 	must(t, os.WriteFile(strings.TrimPrefix(s.keeper.From, "file:"), []byte(shared.Server(t).DSN("absent")), 0o600))
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := unittables.Join(ctx, g, unittables.Unit{Name: "shop", Tables: []unittables.Table{{Settings: unittables.Settings{Table: "orders", Space: "orders"}}}}, false, func(string) { cancel() })
+	// A round that is still under way may have described the tables above, so this declares another.
+	_, err := unittables.Join(ctx, g, unittables.Unit{Name: "shop", Tables: []unittables.Table{{Settings: unittables.Settings{Table: "products", Space: "orders"}}}}, false, func(string) { cancel() })
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "waits for its database") {
 		t.Errorf("without the database: %v", err)
 	}
