@@ -345,8 +345,12 @@ func (w *Writer) number(ctx context.Context, tx pgx.Tx, schema string, c *catalo
 
 // checkPlaces refuses a configuration under which a space moves out of a mapped table
 // that nobody has on record, as those are that were written by earlier versions: its
-// rows there could not be removed.
+// rows there could not be removed. The sink of a reader leaves the rows of its former tables, whose
+// records a removed reader of the same name has released.
 func (w *Writer) checkPlaces(ctx context.Context, tx pgx.Tx, c *catalog) error {
+	if w.adoptsSettings() {
+		return nil
+	}
 	rows, err := tx.Query(ctx, c.sql.places)
 	if err != nil {
 		return err
