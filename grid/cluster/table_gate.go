@@ -43,7 +43,7 @@ func (t *disconnectedTables) refusals(s *State, declared *overview.DeclaredTable
 		next.bySpace[def.ID] = &space.Error{
 			Code:   space.CodeReadOnly,
 			Detail: fmt.Sprintf("unit %q declares space %q as a table, and no reader connects it with the database any more; nothing was changed", unit, name),
-			Hint:   "stop the unit; to connect the table again, drop the space and restart the unit",
+			Hint:   "to connect the table again, drop the space and restart the processes that run the unit",
 		}
 	}
 	t.last.Store(next)

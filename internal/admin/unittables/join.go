@@ -43,7 +43,8 @@ type Presence struct {
 // Join blocks until a reader has all tables of a unit, although it may still be loading them. It calls waiting with the reason for
 // each delay. If a struct does not fit its table, or the reader cannot have it, the error is ErrInvalid and lists all problems.
 // But a member waits for them to be solved if the grid has tables of the unit already: a migration must not cost the grid a
-// replica and a vote.
+// replica and a vote. It goes on waiting if their reader is removed, and waits for spaces of another routing, since only a
+// running grid can drop those.
 //
 // The result is nil if the grid has no database on purpose, so that the tables are to be ordinary spaces. Otherwise the tables
 // stay with the reader at least until Leave is called, or the grid is closed.
@@ -150,7 +151,7 @@ func (p *Presence) awaitAnswer(ctx context.Context, waiting func(string)) error 
 		switch problems, answered := s.Answers[p.self.key]; {
 		case err != nil:
 			return err
-		case len(problems) > 0 && (p.self.worker || len(s.Tables) == 0):
+		case len(problems) > 0 && (p.self.worker || len(s.Tables) == 0 && !migrated && p.self.reroutedSpace(p.g) == nil):
 			return invalid("its tables cannot be used:\n  " + strings.Join(problems, "\n  "))
 		case len(problems) > 0:
 			// A refusal is final for its key, so the member asks again under another.

@@ -130,6 +130,9 @@ func (r *round) judge(x *instance) (problems []string, err error) {
 			problems = slices.Concat(problems, t.compare(r.g, &catalog), r.foreignOmitProblems(t, reader))
 		}
 	}
+	if len(problems) > 0 {
+		problems = append(problems, x.reloadSteps(r.g)...)
+	}
 	return problems, err
 }
 

@@ -3,8 +3,11 @@ package unittables
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/admin/engine"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
@@ -29,10 +32,39 @@ func (t *Table) routingProblem(def *space.Definition) string {
 		}
 		return "routed by " + field
 	}
-	reload := "drop the space"
-	if def.Source.Reader != "" {
-		reload = fmt.Sprintf("stop the unit, run spacegrid reader remove %s, and drop that reader's spaces", def.Source.Reader)
+	return fmt.Sprintf("%s is %s, and space %s is %s", t.Struct.Name, routed(t.Routing), t.Space, routed(def.Routing))
+}
+
+// reroutedSpace returns the first space that exists with another routing than the unit declares, or nil.
+func (u *Unit) reroutedSpace(g *grid.Grid) *space.Definition {
+	state := engine.Router(g).State()
+	for i := range u.Tables {
+		if def, exists := state.Space(u.Tables[i].Space); exists && def.Routing != u.Tables[i].Routing {
+			return def
+		}
 	}
-	return fmt.Sprintf("%s is %s, and space %s is %s, which cannot be altered; change the tag back, or to load table %s anew, %s",
-		t.Struct.Name, routed(t.Routing), t.Space, routed(def.Routing), t.Table, reload)
+	return nil
+}
+
+// reloadSteps returns what is left to do until the unit can have its routing, once for all tables, or nil.
+func (u *Unit) reloadSteps(g *grid.Grid) []string {
+	rerouted := u.reroutedSpace(g)
+	if rerouted == nil {
+		return nil
+	}
+	reader, state := rerouted.Source.Reader, engine.Router(g).State()
+	var names []string
+	for i := range state.Spaces {
+		def := &state.Spaces[i]
+		declared := slices.ContainsFunc(u.Tables, func(t Table) bool { return t.Space == def.Name })
+		if def.Source.Reader == reader && (declared || reader != "") {
+			names = append(names, def.Name)
+		}
+	}
+	steps := "run spacegrid space drop NAME --yes for each of " + strings.Join(names, ", ")
+	if reader != "" {
+		steps = fmt.Sprintf("stop the unit's workers, restart all its members with this version, run spacegrid reader remove %s, and %s", reader, steps)
+	}
+	return []string{"routing cannot be altered, so change the tags back, or load the tables anew: " + steps +
+		". Members with this version wait meanwhile, and then deploy it"}
 }
