@@ -16,6 +16,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/encoding/msgp"
 	"github.com/spacegrid/spacegrid/internal/entry/declared"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/entry/structjson"
 )
 
@@ -139,6 +140,7 @@ otherwise.`,
 				} else if err := findKey(ctx, g, &def, &op); err != nil {
 					return err
 				}
+				op.Key = private.Space.StoredKey(&def, op.Key) // it is printed
 				if err := condition.require(&op, &def); err != nil {
 					return err
 				}

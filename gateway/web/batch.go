@@ -142,6 +142,7 @@ func (s *Server) writeOne(w http.ResponseWriter, r *http.Request, def *space.Def
 	if err != nil {
 		return err
 	}
+	key = private.Space.StoredKey(def, key)
 	h := w.Header()
 	setETag(h, res.Version)
 	h.Set("Location", entryAddress(r.PathValue("space"), key))
@@ -167,7 +168,7 @@ func (s *Server) writeMany(w http.ResponseWriter, r *http.Request, def *space.De
 			b.Refuse(errs[i])
 			continue
 		}
-		keys[i] = live.AppendKey(nil, ops[i].Key)
+		keys[i] = live.AppendKey(nil, private.Space.StoredKey(def, ops[i].Key))
 		b.Do(ops[i])
 	}
 	if err := s.grid.Run(r.Context(), b); err != nil {

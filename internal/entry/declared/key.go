@@ -94,6 +94,9 @@ func withKey(def *space.Definition, key, fields []byte) ([]byte, error) {
 	switch {
 	case saysKey(def, v, key), !msgp.IsCanonical(fields), ok && !private.Space.IsRoutedTable(def) && says(v, space.OriginalKey(key)): // the last is a second dead letter of its key
 		return fields, nil
+	case def.Key == def.Routing && private.Space.IsRoutedTable(def) && says(v, tagOf(key)): // the field may be from the tag
+		return nil, refuseValue(def, fmt.Sprintf("use the key %q, or give only the field", withTag(tagOf(key), tagOf(key))),
+			"the key is %q, and must have the value of field %s both in braces and after them", key, def.Key)
 	case ok && msgp.KindOf(v) != msgp.Nil:
 		return nil, refuseValue(def, "make the two agree, or leave the field out", "the key is %q, and its key field %s says %s", key, def.Key, excerpt(v))
 	}

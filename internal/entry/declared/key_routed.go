@@ -27,6 +27,12 @@ func TableKeyIn(def *space.Definition, own, fields []byte) ([]byte, error) {
 	if !ok {
 		return own, nil
 	}
+	if keyText(v) == nil && msgp.KindOf(v) != msgp.Nil { // such as 7.0, which is stored as 7
+		var err error
+		if v, err = inDeclaredType(def, def.Routing, v); err != nil {
+			return nil, err
+		}
+	}
 	return TableKey(def, keyText(v), own)
 }
 
