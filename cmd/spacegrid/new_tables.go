@@ -33,6 +33,7 @@ func (a *app) filesForTables(ctx context.Context, name, from string, tables []st
 	if len(tables) > 0 && len(application.LeftOut) > 0 {
 		return nil, fmt.Errorf("not all of these tables can be used:\n  %s", strings.Join(application.LeftOut, "\n  "))
 	}
+	application.AdviseOnValues(ctx, dsn)
 	for _, why := range application.LeftOut {
 		a.Notef("left out: %s", why)
 	}

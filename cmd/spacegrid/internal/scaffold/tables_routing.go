@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,11 @@ func RoutedTables(described []pgtable.StructTable, owner source.Owner, column st
 	for _, t := range app.tables {
 		if t.WhyNoRouting(column) == "" {
 			t.routing = column
+		}
+	}
+	for _, t := range app.tables {
+		if t.routing != "" && t.isRoot() && app.routedChildOf(t) != nil {
+			t.routing = ""
 		}
 	}
 	var reasons []string
@@ -36,6 +42,28 @@ func RoutedTables(described []pgtable.StructTable, owner source.Owner, column st
 	}
 	app.describeTables()
 	return app, nil
+}
+
+// AdviseOnValues adds advice on the rows whose routing value cannot be a {tag}. It scans the tables that are routed by a text.
+func (app *Tables) AdviseOnValues(ctx context.Context, dsn string) {
+	for _, t := range app.tables {
+		if t.routing == "" {
+			continue
+		}
+		switch found, err := t.CountUntaggable(ctx, dsn, t.routing); {
+		case err != nil:
+			app.Advice = append(app.Advice, fmt.Sprintf("Table %s could not be searched for rows whose %s is empty or contains }, which would be left out: %v", t.Name, t.routing, err))
+		case found.Rows > 0:
+			app.Advice = append(app.Advice, fmt.Sprintf("Table %s has rows whose %s is empty or contains }: %d, with values such as %q. Correct them, or they "+
+				"are left out, and only the database can check the table's unique values and the deletes of its parents.", t.Name, t.routing, found.Rows, found.Values))
+		}
+	}
+}
+
+// isRoot reports whether the routing column is the whole key, and refers to no other table. With a foreign key, the tag would
+// keep the search of the parent's removal in one partition.
+func (t *table) isRoot() bool {
+	return len(t.Key) == 1 && !slices.ContainsFunc(t.ForeignKeys, func(k pgtable.ForeignKeyFacts) bool { return slices.Contains(k.Columns, t.routing) })
 }
 
 // routedChildOf returns a table whose routing column refers to the whole key of a parent, or nil.

@@ -57,4 +57,24 @@ CREATE TABLE f_days (store date PRIMARY KEY)`); err != nil {
 	if _, err := RoutedTables(described, source.OwnerGrid, "number"); err == nil || !strings.Contains(err.Error(), "c_orders: column number is not in its key") {
 		t.Errorf("a column that routes no table: %v", err)
 	}
+
+	// The table of the values gets no tag, also if its key has the column's name. Rows that would be left out are counted.
+	if _, err := conn.Exec(t.Context(), `
+CREATE TABLE shops (shop text PRIMARY KEY);
+CREATE TABLE themes (shop text PRIMARY KEY REFERENCES shops);
+CREATE TABLE stock (shop text REFERENCES shops, n int, PRIMARY KEY (shop, n));
+INSERT INTO shops VALUES (''), ('x}y'), ('{z');
+INSERT INTO stock SELECT shop, generate_series(1, 3) FROM shops`); err != nil {
+		t.Fatal(err)
+	}
+	if described, err = pgtable.ReadSchema(t.Context(), server.DSN("postgres"), []string{"shops", "themes", "stock"}); err != nil {
+		t.Fatal(err)
+	}
+	if app, err = RoutedTables(described, source.OwnerGrid, "shop"); err != nil {
+		t.Fatal(err)
+	}
+	app.AdviseOnValues(t.Context(), server.DSN("postgres"))
+	if want := []string{"shops needs no routing", `stock has rows whose shop is empty or contains }: 6, with values such as ["" "x}y"]`}; !slices.EqualFunc(app.Advice, want, strings.Contains) {
+		t.Errorf("the advice is %q", app.Advice)
+	}
 }
