@@ -171,8 +171,11 @@ func (d *decoder) nameKeys(r *relation, before, after *pglogrepl.TupleData) {
 			continue
 		}
 		columns, _ := r.columns(tuple, before)
-		if key, err := t.codec.AppendKey(nil, columns); err == nil && !d.written[pgtable.DigestOf(t.codec.Table.OID, key)] {
+		switch key, err := t.codec.AppendKey(nil, columns); {
+		case err == nil && !d.written[pgtable.DigestOf(t.codec.Table.OID, key)]:
 			d.enqueue(r, source.Put, source.Row{Key: key}, false)
+		case err != nil && tuple == after && t.Where == "" && t.Load != loadOnMiss && !t.newRowsOnly(): // the space should have this row
+			d.enqueue(r, source.Put, source.Row{Err: err}, false)
 		}
 	}
 }

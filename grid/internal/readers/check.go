@@ -104,7 +104,13 @@ func (m *Manager) check(ctx context.Context, q *Request) (*Checked, error) {
 			c.Notes = append(c.Notes, keptDefinition(have, &def, d.UUIDs, m.router.State().Level)...)
 		}
 	}
-	notes, err := m.checkConstraints(db.tables, described, defs, &old)
+	var leftOut leftOutRows
+	if hasConstraints(db.tables) {
+		if leftOut, err = m.readLeftOut(ctx, old.Number); err != nil {
+			return nil, err
+		}
+	}
+	notes, err := m.checkConstraints(db.tables, described, defs, &old, leftOut)
 	if err != nil {
 		return nil, invalid(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,8 +23,9 @@ const maxNamedConstraints = 5
 // constraintFollower is what a host last knew of the constraints of its tables.
 type constraintFollower struct {
 	tables  []source.TableConstraints
-	version string // of the catalog
-	applied uint64 // the version of the control state that was found to have them, or 0
+	version string      // of the catalog
+	applied uint64      // the version of the control state that was found to have them, or 0
+	leftOut leftOutRows // at that time
 	failing bool
 	readAt  lastStamp
 }
@@ -52,8 +54,12 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 	if err := f.read(ctx, from, stamp); err != nil {
 		return err
 	}
+	leftOut, err := o.currentLeftOut(ctx)
+	if err != nil {
+		return err
+	}
 	state := o.router.State()
-	if f.applied == state.Version {
+	if f.applied == state.Version && maps.Equal(f.leftOut, leftOut) {
 		return nil
 	}
 	have := make([]space.Definition, len(db.tables))
@@ -64,19 +70,19 @@ func (o *ownedTables) updateConstraints(ctx context.Context, db *database, from 
 		}
 		have[i] = *def
 	}
-	want, lists := source.Fit(state.Level, have, f.tables)
+	want, lists := source.Fit(state.Level, have, leftOut.markChildren(db.tables, have, f.tables))
 	for i := range want {
 		if !decides(db.tables, i) {
 			want[i].Constraints = ownConstraints(&have[i])
 		}
-		setWaits(&want[i], &db.tables[i], &f.tables[i], lists[i])
+		setWaits(&want[i], &db.tables[i], &f.tables[i], lists[i], leftOut)
 	}
 	if err := o.setConstraints(ctx, have, want); err != nil {
 		return err
 	}
-	f.applied = state.Version
+	f.applied, f.leftOut = state.Version, leftOut
 	o.progress.update(func(s *overview.Reader) {
-		o.progress.constraints = listed(db.tables, lists)
+		o.progress.constraints, o.progress.guarded = listed(db.tables, lists), leftOut
 		for i := range min(len(s.Tables), len(lists)) {
 			s.Tables[i].Unguarded = unguarded(o.progress.constraints[i])
 		}
@@ -164,7 +170,7 @@ func (m *Manager) listConstraints(all []overview.Reader) []overview.Reader {
 
 // checkConstraints completes the definitions of a reader's spaces with their constraints, and returns warnings. old is the
 // reader that is altered, or zero.
-func (m *Manager) checkConstraints(tables []source.Table, described []source.Description, defs []space.Definition, old *cluster.Reader) (notes []string, err error) {
+func (m *Manager) checkConstraints(tables []source.Table, described []source.Description, defs []space.Definition, old *cluster.Reader, leftOut leftOutRows) (notes []string, err error) {
 	state := m.router.State()
 	if state.Level < space.LevelConstraints {
 		return nil, nil
@@ -183,9 +189,9 @@ func (m *Manager) checkConstraints(tables []source.Table, described []source.Des
 				have[i].Name, have[i].KeyFields, tables[i].Name, described[i].KeyColumns))
 		}
 	}
-	want, lists := source.Fit(state.Level, have, wanted)
+	want, lists := source.Fit(state.Level, have, leftOut.markChildren(tables, have, wanted))
 	for i := range defs {
-		setWaits(&want[i], &tables[i], &wanted[i], lists[i])
+		setWaits(&want[i], &tables[i], &wanted[i], lists[i], leftOut)
 		private.Space.SetWaits(&defs[i].Source, private.Space.Waits(&want[i].Source))
 		defs[i].Constraints, defs[i].KeyFields = want[i].Constraints, want[i].KeyFields
 		private.Space.SetRules(&defs[i].Source, private.Space.Rules(&want[i].Source))

@@ -145,6 +145,7 @@ func (r *run) follow(ctx context.Context, db *database, w *writer) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	workers.Go(func() { stop(f.applyAll(ctx)) })
 	workers.Go(func() { f.confirmAll(ctx) })
+	workers.Go(func() { stop(r.reviewLetters(ctx, db, f.withWriter)) })
 	workers.Go(func() {
 		err := f.refreshAll(ctx, db, &migration)
 		if err == nil {
@@ -198,6 +199,9 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 	if err := f.readChanged(ctx, events); err != nil {
 		return err
 	}
+	if err := f.recordUnfit(ctx, f.w); err != nil { // before the position passes those rows
+		return err
+	}
 	w, b, through, rows := f.w, f.w.newBatch(), f.applied, uint64(0)
 	for i := range events {
 		e := &events[i]
@@ -208,6 +212,9 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 			through = max(through, e.At)
 			continue
 		case w.tables[e.Table].Follow:
+			if e.Err != nil { // it has no key by which the rereader could read it
+				w.noteUnfit(b, e.Table, e.Key, e.Err)
+			}
 		case e.Op == source.Truncate:
 			err = f.truncate(ctx, b, through, e)
 		case e.At <= w.positions[p].at:
@@ -226,11 +233,12 @@ func (f *follower) apply(ctx context.Context, events []source.Event) error {
 	if _, err := w.commit(ctx, b, advance(through, b)); err != nil {
 		return err
 	}
+	w.reportLetters()
 	f.applied, f.dirty = through, f.dirty || rows > 0
 	f.reached.Store(uint64(through))
 	f.advanced.Notify()
 	f.progress.update(func(s *overview.Reader) {
-		s.Position, s.Changes, s.DeadLetters, s.Trouble = uint64(through), s.Changes+rows, len(w.dead), ""
+		s.Position, s.Changes, s.Trouble = uint64(through), s.Changes+rows, ""
 	})
 	return nil
 }

@@ -38,7 +38,7 @@ func (r *run) load(ctx context.Context, db *database, w *writer) error {
 		pending = pending || slices.Contains(todo[i], true)
 		r.progress.setLoaded(i, loaded)
 	}
-	if r.progress.setDead(len(w.dead)); !pending {
+	if !pending {
 		return nil
 	}
 	r.progress.update(func(s *overview.Reader) { s.State = overview.ReaderLoading })
@@ -126,13 +126,15 @@ func (r *run) loadSnapshot(ctx context.Context, db *database, w *writer, snapsho
 			err = w.sweep(ctx, i, versions)
 		}
 		if err == nil {
+			if w.reportLetters(); t.Constraints && w.leftOut[w.spaces[i]] != 0 {
+				r.owned.awaitLeftOut(ctx) // before the first write
+			}
 			err = w.finish(ctx, i, todo[i])
 		}
 		if err != nil {
 			return fmt.Errorf("load of table %s: %w", t.Name, err)
 		}
 		r.progress.setLoaded(i, true)
-		r.progress.setDead(len(w.dead))
 		r.log.Info("a table is loaded", "table", t.Name, "space", t.Space)
 	}
 	if !restart {

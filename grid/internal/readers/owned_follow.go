@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -36,6 +37,12 @@ func (o *ownedTables) addFollowed(x *rereader) {
 	o.followedMu.Lock()
 	defer o.followedMu.Unlock()
 	o.followed[x.table] = x
+}
+
+func (o *ownedTables) followedRereaders() []*rereader {
+	o.followedMu.Lock()
+	defer o.followedMu.Unlock()
+	return slices.Collect(maps.Values(o.followed))
 }
 
 // describe completes a status by what concerns the followed tables of the grid.

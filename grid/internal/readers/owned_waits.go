@@ -35,8 +35,9 @@ const (
 func unchecked(c *source.Constraint) bool { return c.Unchecked != "" || c.Partial != "" }
 
 // setWaits gives a definition the rules for the constraints that its table waits for.
-func setWaits(def *space.Definition, table *source.Table, constraints *source.TableConstraints, list []source.Constraint) {
+func setWaits(def *space.Definition, table *source.Table, constraints *source.TableConstraints, list []source.Constraint, leftOut leftOutRows) {
 	guardKey(def, table, list)
+	leftOut.markUniques(def, table, list) // afterwards, so that leases stay forbidden for the time when the rows are corrected
 	var rules []waitrule.Rule
 	for i := range list {
 		if c := &list[i]; table.Wait && unchecked(c) && !slices.Contains(table.Accept, c.Name) {

@@ -31,6 +31,8 @@ type progress struct {
 
 	constraints     [][]overview.ReaderConstraint // of each table; never modified
 	constraintIssue string                        // why they may be out of date
+	// leftOut is nil until a writer has reported it. guarded is what the constraints account for. Neither is modified.
+	leftOut, guarded leftOutRows
 }
 
 // measuredHead is the end of the database's log at some time.
@@ -162,8 +164,4 @@ func (p *progress) setLoaded(table int, loaded bool) {
 			s.Tables[table].Rows = 0
 		}
 	})
-}
-
-func (p *progress) setDead(letters int) {
-	p.update(func(s *overview.Reader) { s.DeadLetters = letters })
 }

@@ -87,6 +87,9 @@ func (f *follower) refreshAll(ctx context.Context, db *database, m *source.Migra
 		f.log.Info("a table has been read again", "table", db.tables[i].Name, "space", db.tables[i].Space)
 	}
 	return f.withWriter(ctx, func(w *writer) error {
+		if err := f.recordUnfit(ctx, w); err != nil {
+			return err
+		}
 		w.snapshot.state, w.snapshot.refreshes = m.Done, w.snapshot.refreshes+1
 		_, err := w.commit(ctx, w.snapshotBatch(), func(_ int, at *position) bool { at.refreshes = w.snapshot.refreshes; return true })
 		return err
@@ -209,7 +212,7 @@ func (f *follower) writePage(ctx context.Context, w *writer, window *pageWindow,
 		}
 	}
 	_, err := w.commit(ctx, b, unchanged)
-	f.progress.setDead(len(w.dead))
+	w.reportLetters()
 	return err
 }
 

@@ -79,6 +79,9 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 	case found.Held[v.key]:
 		w.block(v.key, obstacleHeld, now)
 	case exists && problemOf(&row) != nil && (!absent || loads && k.foreign):
+		if k.named != 0 && !found.Outside[v.key] {
+			w.noteUnfit(v.key, problemOf(&row))
+		}
 		w.block(v.key, obstacleUnfit, now)
 	case record.Rejected && record.Seq > k.restored:
 		// Later changes rest on the rejected one and are rejected too, so no condition protects them. An entry that equals
@@ -120,6 +123,15 @@ func (w *waitingKeys) judgeRow(def *space.Definition, e *space.Entry, found *sou
 		return false
 	}
 	return true
+}
+
+func (w *waitingKeys) noteUnfit(key string, problem error) {
+	if w.unfit == nil {
+		w.unfit = map[string]error{}
+	}
+	if len(w.unfit) < maxDeadLetters {
+		w.unfit[key] = problem
+	}
 }
 
 // refineRestore makes the restore of an entry keep the pending additions to its counters, which the sink will accept. It also

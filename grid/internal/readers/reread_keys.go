@@ -84,6 +84,8 @@ type waitingKeys struct {
 	rejections int
 	// kept has the version of each of the sink's records that judgeKept has handed over.
 	kept map[string]string
+	// unfit has the rows of other writers that cannot be entries, until they get their dead letters. It holds maxDeadLetters.
+	unfit map[string]error
 	verbatimState
 	counterState
 }

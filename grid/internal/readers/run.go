@@ -262,11 +262,11 @@ func (r *run) work(ctx context.Context, db *database) error {
 	fills := w.pendingFills()
 	r.progress.setMigrating(len(fills) > 0)
 	r.progress.update(func(s *overview.Reader) { s.State, s.Trouble = overview.ReaderLoaded, "" })
-	if err := r.fillAll(ctx, db, fills, func(_ context.Context, fn func(*writer) error) error { return fn(w) }); err != nil {
+	withWriter := func(_ context.Context, fn func(*writer) error) error { return fn(w) }
+	if err := r.fillAll(ctx, db, fills, withWriter); err != nil {
 		return err
 	}
-	<-ctx.Done()
-	return ctx.Err()
+	return r.reviewLetters(ctx, db, withWriter)
 }
 
 // releaseDatabase drops what following has created, if an alteration has taken away the last followed table.

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,16 +79,21 @@ type writer struct {
 		state     []byte
 	}
 	records map[space.ID]*tableRecord
-	checked map[space.ID]bool   // the spaces that have a marker of kindEmpty
-	dead    map[string]space.ID // the keys of dead letters, with the space of the row
+	checked map[space.ID]bool // the spaces that have a marker of kindEmpty
+
+	dead map[string]deadLetter // by their own keys
+	// letterChanges counts the changes of dead. leftOut sums it up as of reportedChanges, when it was passed to report.
+	letterChanges, reportedChanges uint64
+	leftOut                        leftOutRows
+	report                         func(letters int, rows leftOutRows)
 }
 
 // takeOver reads a reader's state, and fences earlier hosts.
 func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, error) {
 	state := r.router.State()
 	w := &writer{
-		router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables,
-		dead: map[string]space.ID{}, records: map[space.ID]*tableRecord{}, checked: map[space.ID]bool{},
+		router: r.router, progress: &r.progress, reader: r.reader.Number, term: r.term, tables: tables, report: r.owned.setLeftOut,
+		dead: map[string]deadLetter{}, records: map[space.ID]*tableRecord{}, checked: map[space.ID]bool{},
 	}
 	for _, t := range tables {
 		def, ok := state.Space(t.Space)
@@ -116,6 +120,7 @@ func (r *run) takeOver(ctx context.Context, tables []source.Table) (*writer, err
 		return nil, err
 	}
 	err = w.forgetReleased(ctx)
+	w.reportLetters()
 	return w, err
 }
 
@@ -125,7 +130,11 @@ func (w *writer) released(id space.ID) bool { return !slices.Contains(w.spaces, 
 // forgetReleased removes the dead letters, records and markers of released spaces.
 func (w *writer) forgetReleased(ctx context.Context) error {
 	everywhere := w.partitions(func(*position) bool { return true })
-	for _, id := range slices.Compact(slices.Sorted(maps.Values(w.dead))) {
+	lettered := leftOutRows{}
+	for _, l := range w.dead {
+		lettered.add(l)
+	}
+	for id := range lettered {
 		if w.released(id) {
 			if err := w.dropLetters(ctx, id, everywhere); err != nil {
 				return err
@@ -163,7 +172,7 @@ func newPositions(count int) []position {
 func (w *writer) recall(e *space.Entry) error {
 	switch kind, _, _ := msgp.ReadString(field(e.Value, "kind")); string(kind) {
 	case kindDead:
-		w.dead[string(e.Key)] = space.ID(uintField(e.Value, "space_id"))
+		w.dead[string(e.Key)] = decodeLetter(e)
 	case kindSnapshot:
 		state, _, _ := msgp.ReadBytes(field(e.Value, "state"))
 		w.snapshot.load, w.snapshot.state = uintField(e.Value, "load"), slices.Clone(state)
@@ -307,10 +316,7 @@ func (w *writer) put(b *batch, p, table int, row *source.Row) error {
 		return fmt.Errorf("more than %d rows cannot be entries (leave them or their large columns out); the last, with key %.64q: %w", maxDeadLetters, row.Key, problem)
 	}
 	w.deleteEntry(b, p, table, row.Key)
-	w.dead[string(letter)] = w.spaces[table]
-	b.add(p, space.Op{Code: space.OpPutRow, Space: w.state, Kind: space.KindFields, Key: letter, Value: w.encode(map[string]any{
-		"kind": kindDead, "space_id": uint64(w.spaces[table]), "space": w.tables[table].Space, "key": clip(string(row.Key)), "reason": clip(problem.Error()),
-	})})
+	w.putLetter(b, p, table, row.Key, problem)
 	return nil
 }
 
@@ -335,15 +341,9 @@ func (w *writer) settle(b *batch, p, table int, key []byte) {
 	if len(w.dead) == 0 {
 		return
 	}
-	if letter := w.letterKey(p, table, key); w.dead[string(letter)] != 0 {
-		delete(w.dead, string(letter))
-		b.add(p, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: letter})
+	if letter := string(w.letterKey(p, table, key)); w.dead[letter].space != 0 {
+		w.dropLetter(b, letter)
 	}
-}
-
-func (w *writer) letterKey(p, table int, key []byte) []byte {
-	const hashBytes = 16
-	return w.stateKey(p, fmt.Sprintf("/dead/%d/%x", w.spaces[table], space.Fingerprint(key)[:hashBytes]))
 }
 
 // commit sends a batch. It calls change for every partition; if that returns true, the partition's
@@ -450,10 +450,9 @@ func (w *writer) begin(ctx context.Context, table int, in []bool) ([]space.Seq, 
 // dropLetters removes the dead letters of a space in some partitions.
 func (w *writer) dropLetters(ctx context.Context, id space.ID, in []bool) error {
 	b := w.newBatch()
-	for letter, of := range w.dead {
-		if p := w.partitionOf([]byte(letter)); of == id && in[p] {
-			delete(w.dead, letter)
-			b.add(p, space.Op{Code: space.OpDeleteRow, Space: w.state, Key: []byte(letter)})
+	for letter, l := range w.dead {
+		if l.space == id && in[w.partitionOf([]byte(letter))] {
+			w.dropLetter(b, letter)
 		}
 		if b.most == pageEntries {
 			if _, err := w.commit(ctx, b, unchanged); err != nil {

@@ -247,6 +247,10 @@ func readerBehind(v *View, r *Reader) Alarm {
 	}
 }
 
+// leftOutEffect says what the rows that cannot be entries mean for requests.
+const leftOutEffect = "Their keys are not found, or have earlier values. Only the database can check the unique values of their tables and the deletes " +
+	"of their parents, so such writes wait for it, or may be rejected later if their table does not wait."
+
 func readerRefused(v *View, r *Reader) Alarm {
 	switch {
 	case r.DeadLetters > 0:
@@ -260,8 +264,8 @@ func readerRefused(v *View, r *Reader) Alarm {
 		return rejectionsWaiting(v, r)
 	}
 	return Alarm{
-		Says:    fmt.Sprintf("Reader %s has left out %s that cannot be entries. Their keys are not found.", r.Name, some(uint64(r.DeadLetters), "row")),
-		Do:      "Correct the rows in the database. To list them with the reasons:",
+		Says:    fmt.Sprintf("Reader %s has left out %s that cannot be entries. %s", r.Name, some(uint64(r.DeadLetters), "row"), leftOutEffect),
+		Do:      "Correct or delete the rows in the database. To list them with the reasons:",
 		Command: v.command(DeadLettersCommand),
 	}
 }
