@@ -18,8 +18,12 @@ import (
 // This file keeps the dead letters equal to the rows that are left out. The log does that for the keys of a table that the
 // database owns. For the other tables, the rereader finds such rows, and a periodic review ends their letters.
 
-// reviewRest is the least pause after a review, as a multiple of the time that it took. So reviews use a small share of a connection.
-const reviewRest = 10
+// The pause after a review is reviewRest times what it took, so that reviews use a small share of a connection. It is at most
+// maxReviewPause, so that one slow answer does not keep writes waiting for long.
+const (
+	reviewRest     = 10
+	maxReviewPause = 15 * time.Second
+)
 
 // errNotFollowed is the reason in the letter of a row that could be an entry by now.
 var errNotFollowed = errors.New("the row has been corrected, but its table is not followed: write its entry, or set follow: true")
@@ -178,7 +182,7 @@ func (r *run) reviewLetters(ctx context.Context, db *database, withWriter func(c
 			}
 		}
 		reviewed.record(stamp, complete)
-		pause = max(probeEvery, reviewRest*min(time.Since(began), maxRetry))
+		pause = min(max(probeEvery, reviewRest*time.Since(began)), maxReviewPause)
 	}
 	return ctx.Err()
 }
