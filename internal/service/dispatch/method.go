@@ -18,13 +18,11 @@ import (
 
 const (
 	// localShare is the inverse of the share of its time for which a member runs a method itself although it has workers.
-	// At a low load that saves a round trip. From busyCalls calls in progress on, busyLocalShare applies, which only keeps
-	// the time of a run known. localBurst is how far that allowance accumulates, and maxLocalDebt how long one run can use it up.
-	localShare     = 50
-	busyLocalShare = 500
-	busyCalls      = 4
-	localBurst     = 50 * time.Millisecond
-	maxLocalDebt   = time.Second
+	// At a low load that saves a round trip, and at any load it keeps the time of a run known. localBurst is how far that
+	// allowance accumulates, and maxLocalDebt how long one run can use it up.
+	localShare   = 50
+	localBurst   = 50 * time.Millisecond
+	maxLocalDebt = time.Second
 	// saturated is the share of its processors from which a process counts as fully used.
 	saturated = 0.85
 )
@@ -157,19 +155,16 @@ func (m *Method) BeginLocal(kind RunKind) LocalRun {
 	return r
 }
 
-// End notes that the run has returned.
+// End notes that the run has returned. Concurrent runs may lose an update of the allowance, which does no harm.
 func (r *LocalRun) End() {
 	if r.unit == nil {
 		return
 	}
 	m, now := r.m, r.m.d.now()
+	took := now - r.began
+	m.localFrom.Store(int64(min(max(time.Duration(m.localFrom.Load()), now-localBurst)+localShare*took, now+maxLocalDebt)))
 	m.d.mu.Lock()
 	defer m.d.mu.Unlock()
-	charge := localShare * (now - r.began)
-	if m.d.active >= busyCalls {
-		charge = busyLocalShare * (now - r.began)
-	}
-	m.localFrom.Store(int64(min(max(time.Duration(m.localFrom.Load()), now-localBurst)+charge, now+maxLocalDebt)))
 	r.unit.meter.advance(now).completed++
 	r.unit.meter.running--
 }
