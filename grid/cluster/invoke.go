@@ -111,7 +111,8 @@ func (x *leaderCall) invoke(ctx context.Context) (reply []byte, err error) {
 		if err == nil || !errors.Is(err, left) {
 			return reply, err
 		}
-		if x.facts.Tried |= route; route&callroute.InGroup != 0 {
+		x.facts.Tried |= route
+		if route&callroute.InGroup != 0 {
 			x.collectFacts() // the calls that have run meanwhile may have changed the predictions
 		}
 	}

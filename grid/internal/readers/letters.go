@@ -46,8 +46,8 @@ func decodeLetter(e *space.Entry) deadLetter {
 	if err != nil {
 		key, _, _ = msgp.ReadString(field(e.Value, "key"))
 	}
-	l := deadLetter{space: space.ID(uintField(e.Value, "space_id"))}
-	if l.clipped = !bytes.HasSuffix(e.Key, letterHash(key)); !l.clipped && validKey(key) {
+	l := deadLetter{space: space.ID(uintField(e.Value, "space_id")), clipped: !bytes.HasSuffix(e.Key, letterHash(key))}
+	if !l.clipped && validKey(key) {
 		l.key = slices.Clone(key)
 	}
 	return l
@@ -68,7 +68,8 @@ func (w *writer) putLetter(b *batch, p, table int, key []byte, problem error) {
 	l := deadLetter{space: w.spaces[table], seen: w.dead[string(name)].seen + 1, corrected: errors.Is(problem, errNotFollowed)}
 	fields := map[string]any{"kind": kindDead, "space_id": uint64(l.space), "space": w.tables[table].Space, "key": clip(string(key)), "reason": clip(problem.Error())}
 	if validKey(key) {
-		if l.key = slices.Clone(key); clip(string(key)) != string(key) {
+		l.key = slices.Clone(key)
+		if clip(string(key)) != string(key) {
 			fields["row_key"] = l.key
 		}
 	}
@@ -151,7 +152,8 @@ func (r *run) reviewLetters(ctx context.Context, db *database, withWriter func(c
 		if err != nil {
 			return err
 		}
-		if pause = probeEvery; len(letters) == 0 {
+		pause = probeEvery
+		if len(letters) == 0 {
 			continue
 		}
 		stamp := db.stamps(ctx).Rows
@@ -236,7 +238,9 @@ func (r *run) readKeyedFates(ctx context.Context, db *database, table int, id sp
 	unfit, unloaded := map[string]bool{}, map[string]bool{}
 	var fit [][]byte
 	for i := range rows {
-		if unfit[string(rows[i].Key)] = problemOf(&rows[i]) != nil; !unfit[string(rows[i].Key)] {
+		if problemOf(&rows[i]) != nil {
+			unfit[string(rows[i].Key)] = true
+		} else {
 			fit = append(fit, rows[i].Key)
 		}
 	}
@@ -250,7 +254,8 @@ func (r *run) readKeyedFates(ctx context.Context, db *database, table int, id sp
 		}
 	}
 	for _, f := range page {
-		if f.unloaded = unloaded[string(f.key)]; !unfit[string(f.key)] {
+		if !unfit[string(f.key)] {
+			f.unloaded = unloaded[string(f.key)]
 			fates = append(fates, f)
 		}
 	}
