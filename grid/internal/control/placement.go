@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -21,6 +22,15 @@ func PartitionsFor(members int) int {
 		return DefaultPartitions
 	}
 	return fewPartitions
+}
+
+// PartitionsUnder is [PartitionsFor] under a policy for groups. A grid that splits only for memory uses all its members with
+// one group for each set of copies, so such a set counts as one member. Zero copies stand for [DefaultCopies].
+func PartitionsUnder(policy, members, copies int) int {
+	if policy == GroupsForMemory {
+		members /= cmp.Or(copies, DefaultCopies)
+	}
+	return PartitionsFor(members)
 }
 
 // GroupsFor returns how many groups a cluster is formed with if they follow its members: one per

@@ -319,3 +319,21 @@ func TestInitialVotersAreOddAndApart(t *testing.T) {
 		}
 	}
 }
+
+func TestPartitionsOfANewGrid(t *testing.T) {
+	for _, c := range []struct{ policy, members, copies, want int }{
+		{GroupsForMemory, 1, 0, 64},
+		{GroupsForMemory, 9, 0, 64},
+		{GroupsForMemory, 26, 3, 64},
+		{GroupsForMemory, 27, 3, 256},
+		{GroupsForMemory, 9, 1, 256},
+		{GroupsFewest, 8, 3, 64},
+		{GroupsFewest, 9, 3, 256},
+		{GroupsAuto, 9, 0, 256},
+		{4, 9, 3, 256},
+	} {
+		if got := PartitionsUnder(c.policy, c.members, c.copies); got != c.want {
+			t.Errorf("%+v: got %d partitions", c, got)
+		}
+	}
+}

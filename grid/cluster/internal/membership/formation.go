@@ -212,7 +212,7 @@ func (f bootstrapper) bootstrap(ctx context.Context) error {
 		rand.Read(form.Cluster[:])
 		level, roll.settings = newestOfAll(peers), control.DefaultSettings(f.cfg.Groups)
 	}
-	form.Partitions = cmp.Or(form.Partitions, control.PartitionsFor(len(form.Members)))
+	form.Partitions = cmp.Or(form.Partitions, control.PartitionsUnder(f.cfg.Groups, len(form.Members), form.Copies))
 	return f.bootstrapWith(ctx, form, level, &roll)
 }
 
