@@ -1,5 +1,5 @@
 // Command runner runs the suites of package suite. The Makefile builds it and calls it in the root of the repository,
-// with its variables in the environment. CONTRIBUTING.md describes them.
+// with its variables in the environment. docs/internals/suites.md describes them.
 //
 //	runner list                 the suites, for `make`
 //	runner run [-n] NAME        one suite, for `make NAME`

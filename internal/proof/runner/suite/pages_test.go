@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the tables into CONTRIBUTING.md and docs/faults.md")
+var update = flag.Bool("update", false, "write the tables into docs/internals/suites.md and docs/faults.md")
 
 // The pages show the table as it is.
 func TestPagesAreCurrent(t *testing.T) {
 	for _, section := range []struct{ page, marker, want string }{
-		{"CONTRIBUTING.md", "suites", suiteTable()},
-		{"CONTRIBUTING.md", "variables", variableTable()},
+		{"docs/internals/suites.md", "suites", suiteTable()},
+		{"docs/internals/suites.md", "variables", variableTable()},
 		{"docs/faults.md", "layers", layerTable(t)},
 	} {
 		begin, end := "<!-- "+section.marker+" -->\n", "<!-- /"+section.marker+" -->\n"
