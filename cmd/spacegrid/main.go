@@ -50,9 +50,11 @@ func (a *app) root() *cobra.Command {
 	var version bool
 	root := &cobra.Command{
 		Use:   "spacegrid",
-		Short: "A replicated in-memory data grid that streams its changes to a system of record",
-		Long: `Spacegrid keeps an application's working data in a replicated in-memory grid and streams
-every committed change, in order, to a store.
+		Short: "Run your Go code next to its data in a replicated in-memory grid",
+		Long: `Spacegrid is for applications whose load comes all at once: ticket sales, auctions, carts.
+Your Go code runs next to its data in a replicated in-memory grid, so a request rarely
+waits for a database. Transactions then stream to your existing PostgreSQL tables in the
+background, whole and in order.
 
 Try it:
   spacegrid new shop                 write a small application
