@@ -57,6 +57,18 @@ func (m *seatMap) refresh() int {
 	return len(free)
 }
 
+// remaining returns how many seats are free once sold of them have receipts. The buyers' list lags by up to
+// seatMapInterval, so it counts the marks. A buyer marks a seat only after its receipt, so the receipts limit the count.
+func (m *seatMap) remaining(sold int) int {
+	free := 0
+	for i := range m.taken {
+		if !m.taken[i].Load() {
+			free++
+		}
+	}
+	return max(0, min(free, len(m.seats)-sold))
+}
+
 // pick chooses a seat, -1 if none is free.
 func (m *seatMap) pick(r *rand.Rand) int {
 	free := *m.free.Load()

@@ -289,9 +289,10 @@ func (s *sale) verify(ctx context.Context) error {
 }
 
 func (s *sale) sample() sample {
+	t := s.ledger.tally()
 	return sample{
 		members: s.cluster.States(), arrived: s.crowd.arrived.Load(), waiting: s.crowd.waiting.Load(),
-		free: len(*s.crowd.seats.free.Load()), tally: s.ledger.tally(),
+		free: s.crowd.seats.remaining(t.sold), tally: t,
 	}
 }
 

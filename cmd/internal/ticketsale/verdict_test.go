@@ -165,3 +165,21 @@ func TestVenue(t *testing.T) {
 		t.Error("a sold-out venue still has seats")
 	}
 }
+
+// The progress shows no seat as free that is sold, although the buyers' list still has it.
+func TestRemainingSeatsAgreeWithTheSales(t *testing.T) {
+	for name, c := range map[string]struct{ taken, sold, want int }{
+		"sold since the last refresh":    {taken: 3, sold: 3, want: 0},
+		"a receipt before its mark":      {taken: 2, sold: 3, want: 0},
+		"a sale with an unknown outcome": {taken: 2, sold: 1, want: 1},
+		"a seat sold twice":              {taken: 3, sold: 4, want: 0},
+	} {
+		m := newSeatMap([]string{"a", "b", "c"})
+		for i := range c.taken {
+			m.taken[i].Store(true)
+		}
+		if got := m.remaining(c.sold); got != c.want {
+			t.Errorf("%s: %d seats remain, want %d", name, got, c.want)
+		}
+	}
+}
