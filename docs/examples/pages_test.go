@@ -61,10 +61,10 @@ func TestGoOnPagesIsCompiled(t *testing.T) {
 	programs := ""
 	for _, name := range []string{
 		"across_test.go", "verbs_test.go", "values_test.go", "views_test.go", "first/main.go", "tickets/main.go", "unit/main.go",
-		"service/main.go", "service/routes.go", "room/main.go", "concert/main.go", "concert/hold.go", "concert/pay.go", "concert/sale.go", "concert/sale_test.go", "jobs_test.go", "timers_test.go", "traced/main.go", "traced/client/main.go", "decimals_test.go",
+		"service/main.go", "service/routes.go", "room/main.go", "concert/main.go", "concert/options.go", "concert/notify.go", "concert/hold.go", "concert/pay.go", "concert/sale.go", "concert/sale_test.go", "jobs_test.go", "timers_test.go", "traced/main.go", "traced/client/main.go", "decimals_test.go",
 		"locks_test.go", "go_structures_test.go", "pubsub_test.go", "structs_test.go", "modelling_test.go", "recipes_test.go",
 		"../../examples/tickets/shop.go", "../../examples/tickets/shop_test.go", "../../examples/auction/main.go",
-		"../../examples/shop/webshop/scatter.go", "live/main.go", "batch_test.go", "rejected_test.go", "tables_test.go", "orm/main.go",
+		"../../examples/shop/webshop/scatter.go", "live/main.go", "batch_test.go", "rejected_test.go", "tables_test.go",
 	} {
 		programs += flush(read(t, name)) + "\n"
 	}

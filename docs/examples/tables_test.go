@@ -64,3 +64,26 @@ func TestTableWithoutADatabase(t *testing.T) {
 		}
 	})
 }
+
+// Without a database, a counter is an ordinary field, whose bound is not checked.
+func TestCounterWithoutADatabase(t *testing.T) {
+	type Stock struct {
+		ID        int64 `grid:"id,key"`
+		InStock   int32 `grid:"in_stock"`
+		Allocated int32 `grid:"allocated"`
+	}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		ctx, u := t.Context(), processingunit.New("sales")
+		stock := processingunit.TableWith[Stock](u, "stock", processingunit.Shared, processingunit.TableOptions{
+			Counters: []string{"allocated"},
+			Bounds:   []string{"allocated <= in_stock"},
+		})
+		c.Deploy(func() *processingunit.Unit { return u })
+		if _, err := stock.Write(ctx, Stock{ID: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := stock.Change(ctx, 1, grid.Add("allocated", 1)); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -2,31 +2,32 @@ package main
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"github.com/shopspring/decimal"
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/unittables"
 	"github.com/spacegrid/spacegrid/internal/proof/postgrestest"
 	"github.com/spacegrid/spacegrid/internal/server/sinkkinds"
 	"github.com/spacegrid/spacegrid/processingunit"
+	"github.com/spacegrid/spacegrid/writer/postgres/pgtest"
 )
 
 const (
 	guide    = "../../guide.md"
 	patience = time.Minute
 	pollTime = 20 * time.Millisecond
+
+	brokenToken = "broken"
 )
 
 var (
@@ -48,113 +49,167 @@ func TestGuidePrintsTheFiles(t *testing.T) {
 	}
 }
 
-// With the schema of the guide, the tables end with one order for each charge. A seat that is taken is refused before any charge,
-// and one whose card is declined, whose payment dies or whose hold ends is free again.
+// With the schema of the guide, the tables end with one order for each charge, and a counter that equals the orders. A seat
+// whose card is declined, whose payment dies or whose hold ends is free again.
 func TestSaleReachesTheTables(t *testing.T) {
-	ctx, server := t.Context(), postgrestest.Start(t, "wal_level = logical", "fsync = off")
-	defer server.Close()
-	t.Setenv("DATABASE_URL", server.DSN("postgres"))
-	conn, err := server.Connect(ctx, "postgres")
+	s := startSale(t, 3)
+	paid, declined, abandoned := s.hold("ann", http.StatusOK), s.hold("bob", http.StatusOK), s.hold("cat", http.StatusOK)
+	s.hold("eve", http.StatusUnprocessableEntity)
+	post(t, s.unit, "eve", "/holds", `{"section":"roof"}`, http.StatusNotFound)
+	s.pay("bob", paid, "visa", http.StatusConflict)
+	s.pay("ann", paid, "visa", http.StatusOK)
+	s.pay("ann", paid, "visa", http.StatusConflict)
+	s.expireNow(paid)
+	s.await("3 sold: ann paid, bob held, cat held; charged [" + paid + "]; told []")
+
+	s.pay("bob", declined, "declined", http.StatusOK)
+	s.expireNow(abandoned)
+	s.await("1 sold: ann paid; charged [" + paid + "]; told []")
+	s.pay("cat", abandoned, "visa", http.StatusNotFound)
+	s.pay("dan", s.hold("dan", http.StatusOK), brokenToken, http.StatusOK)
+	last := s.hold("eve", http.StatusOK)
+	s.pay("eve", last, "visa", http.StatusOK)
+	s.await(fmt.Sprintf("2 sold: ann paid, eve paid; charged %v; told []", sorted(paid, last)))
+}
+
+// The grid holds seats while PostgreSQL is down, and charges nobody. Afterwards the shop has won the last seats. Their buyers are told
+// once and never charged, and the release of such a hold does not lower the counter.
+func TestShopWinsTheLastSeatsAfterAnOutage(t *testing.T) {
+	s := startSale(t, 4)
+	first := s.hold("ann", http.StatusOK)
+	s.await("1 sold: ann held; charged []; told []")
+
+	// The pause lets the shop come first when the database is back.
+	must(t, s.grid.AlterSink(t.Context(), unitName, grid.SinkAlteration{Paused: new(true)}))
+	must(t, s.server.Stop())
+	kept, lost, released := s.hold("bob", http.StatusOK), s.hold("cat", http.StatusOK), s.hold("dan", http.StatusOK)
+	s.hold("eve", http.StatusUnprocessableEntity)
+	s.pay("ann", first, "visa", http.StatusOK)
+	s.pay("bob", kept, "visa", http.StatusOK)
+	s.pay("cat", lost, "visa", http.StatusOK)
+	_, err := expireHold.Call(t.Context(), s.grid, Order{ID: parseID(t, released)})
 	must(t, err)
-	defer conn.Close(ctx)
+
+	must(t, s.server.Restart())
+	s.sql(`UPDATE stock SET sold = sold + 2 WHERE section = 'stalls';
+		INSERT INTO orders (section, email, price, status) SELECT 'stalls', 'shop', 49.50, 'paid' FROM generate_series(1, 2)`)
+	s.await("3 sold: ann held, shop paid, shop paid; charged []; told []")
+	must(t, s.grid.AlterSink(t.Context(), unitName, grid.SinkAlteration{Paused: new(false)}))
+	s.await(fmt.Sprintf("4 sold: ann paid, bob paid, shop paid, shop paid; charged %v; told %v", sorted(first, kept), sorted(lost, released)))
+	must(t, s.grid.FlushSink(t.Context(), unitName)) // it fails if there is a dead letter
+}
+
+// runningSale is the guide's unit in front of the guide's tables.
+type runningSale struct {
+	t      *testing.T
+	server *pgtest.Server
+	grid   *grid.Grid
+	unit   *processingunit.Unit
+}
+
+// startSale starts a sale of so many seats, in a new working directory. Its provider refuses brokenToken, whose job is then dead.
+func startSale(t *testing.T, seats int) *runningSale {
+	t.Helper()
 	schema := schemaBlock.FindStringSubmatch(read(t, guide))
 	if schema == nil {
 		t.Fatal("the guide has no schema")
 	}
-	_, err = conn.Exec(ctx, schema[1])
-	must(t, err)
+	s := &runningSale{t: t, server: postgrestest.Start(t, "wal_level = logical", "fsync = off")}
+	t.Cleanup(func() { must(t, s.server.Close()) })
+	t.Setenv("DATABASE_URL", s.server.DSN("postgres"))
+	t.Chdir(t.TempDir())
+	s.sql(schema[1])
+	s.sql(fmt.Sprintf("UPDATE stock SET seats = %d WHERE section = 'stalls'", seats))
 
-	charged := recordCharges(t)
-	g, err := grid.Open(ctx, grid.Config{Partitions: 4, Sinks: sinkkinds.All(""), Readers: sinkkinds.Readers()})
+	provider := charge
+	t.Cleanup(func() { charge = provider })
+	charge = func(key, token string, o Order) (bool, error) {
+		if token == brokenToken {
+			return false, processingunit.Refuse("the provider cannot read the token")
+		}
+		return provider(key, token, o)
+	}
+
+	g, err := grid.Open(t.Context(), grid.Config{Partitions: 4, Sinks: sinkkinds.All(""), Readers: sinkkinds.Readers()})
 	must(t, err)
-	defer g.Close()
+	t.Cleanup(func() { must(t, g.Close()) })
 	unittables.NewKeeper(g, unittables.Config{Database: sinkkinds.Database("env:DATABASE_URL"), Kind: sinkkinds.Postgres, From: "env:DATABASE_URL"})
-	u := newUnit()
-	must(t, u.Deploy(ctx, g))
+	s.grid, s.unit = g, newUnit()
+	must(t, s.unit.Deploy(t.Context(), g))
+	return s
+}
 
-	holdAs := func(user string, number, want int) string {
-		t.Helper()
-		body := post(t, u, user, "/holds", fmt.Sprintf(`{"section":"stalls","number":%d}`, number), want)
-		if id := orderID.FindStringSubmatch(body); id != nil {
-			return id[1]
+// hold returns the id of the order, if there is one.
+func (s *runningSale) hold(user string, want int) string {
+	s.t.Helper()
+	if id := orderID.FindStringSubmatch(post(s.t, s.unit, user, "/holds", `{"section":"stalls"}`, want)); id != nil {
+		return id[1]
+	}
+	return ""
+}
+
+func (s *runningSale) pay(user, order, token string, want int) {
+	s.t.Helper()
+	post(s.t, s.unit, user, "/payments", fmt.Sprintf(`{"order":%s,"token":%q}`, order, token), want)
+}
+
+func (s *runningSale) expireNow(order string) {
+	s.t.Helper()
+	must(s.t, processingunit.Reschedule(s.t.Context(), s.grid, unitName+".expire-timers", order, time.Now()))
+}
+
+func (s *runningSale) sql(statements string) {
+	s.t.Helper()
+	conn, err := s.server.Connect(s.t.Context(), "postgres")
+	must(s.t, err)
+	defer conn.Close(s.t.Context())
+	_, err = conn.Exec(s.t.Context(), statements)
+	must(s.t, err)
+}
+
+// await waits for a state of the tables, the charges and the mails.
+func (s *runningSale) await(want string) {
+	s.t.Helper()
+	ctx := s.t.Context()
+	conn, err := s.server.Connect(ctx, "postgres")
+	must(s.t, err)
+	defer conn.Close(ctx)
+	poll := time.NewTicker(pollTime)
+	defer poll.Stop()
+	for deadline := time.Now().Add(patience); ; <-poll.C {
+		var tables string
+		must(s.t, conn.QueryRow(ctx, `SELECT format('%s sold: %s', sold, (SELECT string_agg(split_part(email, '@', 1) || ' ' || status, ', ' ORDER BY email)
+			FROM orders WHERE section = 'stalls')) FROM stock WHERE section = 'stalls'`).Scan(&tables))
+		if got := fmt.Sprintf("%s; charged %v; told %v", tables, recorded(s.t, "charges.txt"), recorded(s.t, "mails.txt")); got == want {
+			return
+		} else if time.Now().After(deadline) {
+			s.t.Fatalf("got %q, want %q", got, want)
 		}
-		return ""
-	}
-	payAs := func(user, order, token string, want int) {
-		t.Helper()
-		post(t, u, user, "/payments", fmt.Sprintf(`{"order":%s,"token":%q}`, order, token), want)
-	}
-	expireNow := func(order string) {
-		t.Helper()
-		must(t, processingunit.Reschedule(ctx, g, unitName+".expire-timers", order, time.Now()))
-	}
-	awaitOrders := func(want string) {
-		t.Helper()
-		poll := time.NewTicker(pollTime)
-		defer poll.Stop()
-		for deadline := time.Now().Add(patience); ; <-poll.C {
-			var got string
-			must(t, conn.QueryRow(ctx, `SELECT coalesce(string_agg(concat_ws(' ', number, email, price, status), ', ' ORDER BY number), '')
-				FROM orders JOIN customers c ON c.id = customer_id`).Scan(&got))
-			if got == want {
-				return
-			} else if time.Now().After(deadline) {
-				t.Fatalf("the orders are %q, want %q", got, want)
-			}
-		}
-	}
-
-	paid, declined, abandoned := holdAs("ann", 1, http.StatusOK), holdAs("bob", 2, http.StatusOK), holdAs("bob", 3, http.StatusOK)
-	holdAs("eve", 1, http.StatusConflict)
-	holdAs("eve", 0, http.StatusNotFound)
-	payAs("bob", paid, "bob's", http.StatusConflict)
-	payAs("ann", paid, "ann's", http.StatusOK)
-	payAs("ann", paid, "ann's", http.StatusConflict)
-	expireNow(paid)
-	awaitOrders("1 ann@example.com 49.50 paid, 2 bob@example.com 49.50 held, 3 bob@example.com 49.50 held")
-
-	payAs("bob", declined, "declined", http.StatusOK)
-	payAs("bob", holdAs("bob", 4, http.StatusOK), "broken", http.StatusOK)
-	expireNow(abandoned)
-	awaitOrders("1 ann@example.com 49.50 paid")
-	payAs("bob", abandoned, "bob's", http.StatusNotFound)
-	payAs("cat", holdAs("cat", 2, http.StatusOK), "cat's", http.StatusOK)
-	awaitOrders("1 ann@example.com 49.50 paid, 2 cat@example.com 49.50 paid")
-
-	if got, want := charged(), []string{"ann's 49.50", "cat's 49.50"}; !slices.Equal(got, want) {
-		t.Errorf("the charges are %q, want %q", got, want)
-	}
-	must(t, g.FlushSink(ctx, unitName))
-	var customers string
-	must(t, conn.QueryRow(ctx, `SELECT string_agg(email, ' ' ORDER BY email) FROM customers`).Scan(&customers))
-	if want := "ann@example.com bob@example.com cat@example.com"; customers != want {
-		t.Errorf("the customers are %q, want %q", customers, want)
 	}
 }
 
-// recordCharges returns a function that lists the charges that have succeeded, once for each idempotency key. The provider
-// refuses the token "broken", whose job is then dead.
-func recordCharges(t *testing.T) func() []string {
-	var charges sync.Map
-	provider := charge
-	t.Cleanup(func() { charge = provider })
-	charge = func(ctx context.Context, key, token string, amount decimal.Decimal) (bool, error) {
-		if token == "broken" {
-			return false, processingunit.Refuse("the provider cannot read the token")
-		}
-		accepted, err := provider(ctx, key, token, amount)
-		if accepted {
-			charges.Store(key, token+" "+amount.StringFixed(2))
-		}
-		return accepted, err
+// recorded returns the orders in a file of record, once for each idempotency key.
+func recorded(t *testing.T, file string) []string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if !errors.Is(err, os.ErrNotExist) {
+		must(t, err)
 	}
-	return func() (all []string) {
-		for _, c := range charges.Range {
-			all = append(all, c.(string))
-		}
-		slices.Sort(all)
-		return all
+	var orders []string
+	for _, line := range slices.Compact(slices.Sorted(strings.Lines(string(text)))) {
+		order, _, _ := strings.Cut(line, "\t")
+		orders = append(orders, order)
 	}
+	return orders
+}
+
+func sorted(orders ...string) []string { return slices.Sorted(slices.Values(orders)) }
+
+func parseID(t *testing.T, order string) int64 {
+	t.Helper()
+	id, err := strconv.ParseInt(order, 10, 64)
+	must(t, err)
+	return id
 }
 
 // post sends a user's request with a new ticket, waits for its turn, and returns the body of the response.

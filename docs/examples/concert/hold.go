@@ -12,30 +12,21 @@ const holdTime = 10 * time.Minute
 
 type hold struct {
 	Section string `grid:"section,key"`
-	Number  int32  `grid:"number,key"`
 	Email   string `grid:"email"`
 	Ticket  string `grid:"ticket,omitempty"`
 }
 
 func (s *sale) hold(_ context.Context, tx *grid.Tx, h hold) (Order, error) {
-	if h.Ticket != "" { // a call at the grid's own ports has none
+	if h.Ticket != "" { // from the waiting room; a test has none
 		if err := s.room.Spend(tx, h.Ticket); err != nil {
 			return Order{}, err
 		}
 	}
-	seat, err := s.Seats.In(tx).Read(grid.Keys{h.Section, h.Number})
+	stock, err := s.Stock.In(tx).Change(h.Section, grid.Add("sold", 1))
 	if err != nil {
-		return Order{}, err
+		return Order{}, err // grid.ErrCheck if it is sold out
 	}
-	customer, err := s.Customers.In(tx).First(grid.Template{"email": h.Email})
-	if errors.Is(err, grid.ErrNotFound) {
-		customer = Customer{Email: h.Email}
-		err = s.Customers.In(tx).Insert(&customer)
-	}
-	if err != nil {
-		return Order{}, err
-	}
-	o := Order{CustomerID: customer.ID, Section: seat.Section, Number: seat.Number, Price: seat.Price, Status: "held"}
+	o := Order{Section: h.Section, Email: h.Email, Price: stock.Price, Status: "held"}
 	if err := s.Orders.In(tx).Insert(&o); err != nil {
 		return Order{}, err
 	}
@@ -51,8 +42,12 @@ func (s *sale) release(tx *grid.Tx, id int64, status string) error {
 	o, err := s.Orders.In(tx).Read(id)
 	if errors.Is(err, grid.ErrNotFound) {
 		return nil
-	} else if err == nil && o.Status == status {
-		_, err = s.Orders.In(tx).Delete(id)
+	} else if err != nil || o.Status != status {
+		return err
 	}
+	if _, err := s.Orders.In(tx).Delete(id); err != nil {
+		return err
+	}
+	_, err = s.Stock.In(tx).Change(o.Section, grid.Add("sold", -1))
 	return err
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 
-	"github.com/shopspring/decimal"
-
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -16,11 +14,7 @@ type payment struct {
 }
 
 func (s *sale) pay(_ context.Context, tx *grid.Tx, p payment) (Order, error) {
-	customer, err := s.Customers.In(tx).First(grid.Template{"email": p.Email})
-	if err != nil {
-		return Order{}, err
-	}
-	o, err := s.Orders.In(tx).Change(p.Order, grid.If("status = 'held' and customer_id = ?", customer.ID), grid.Set("status", "paying"))
+	o, err := s.Orders.In(tx).Change(p.Order, grid.If("status = 'held' and email = ?", p.Email), grid.Set("status", "paying"))
 	if err != nil {
 		return Order{}, err
 	}
@@ -32,7 +26,7 @@ func (s *sale) collect(ctx context.Context, job *processingunit.Job[payment]) er
 	if err != nil {
 		return err
 	}
-	accepted, err := charge(ctx, job.ID(), job.Value.Token, o.Price)
+	accepted, err := charge(job.ID(), job.Value.Token, o)
 	if err != nil {
 		return err
 	}
@@ -47,9 +41,4 @@ func (s *sale) collect(ctx context.Context, job *processingunit.Job[payment]) er
 
 func (s *sale) cancel(_ context.Context, tx *grid.Tx, dead processingunit.DeadJob[payment]) error {
 	return s.release(tx, dead.Value.Order, "paying")
-}
-
-// charge stands in for your payment provider. Its second argument is the idempotency key.
-var charge = func(_ context.Context, _, token string, _ decimal.Decimal) (accepted bool, err error) {
-	return token != "declined", nil
 }

@@ -11,7 +11,7 @@ var (
 	errLogIn = processingunit.Refusal("log-in")
 
 	holdSeat = processingunit.Method[hold, Order]{
-		Unit: unitName, Name: "hold", Refusals: processingunit.Refusals(grid.ErrDuplicate, grid.ErrNotFound).WithLogin(errLogIn),
+		Unit: unitName, Name: "hold", Refusals: processingunit.Refusals(grid.ErrCheck, grid.ErrNotFound).WithLogin(errLogIn),
 	}
 	expireHold = processingunit.Method[Order, bool]{Unit: unitName, Name: "expire"}
 	payOrder   = processingunit.Method[payment, Order]{
@@ -40,6 +40,7 @@ func addSale(u *processingunit.Unit, t *tables) {
 	payOrder.Handle(u, s.pay)
 	processingunit.Claim(u, s.payments, s.collect, processingunit.WorkOptions{FinalRefusals: true})
 	processingunit.OnDead(u, s.payments, s.cancel)
+	processingunit.OnRejected(u, "stock", apologize, processingunit.WorkOptions{})
 
 	holdSeat.Route(u, "POST /holds", func(r *http.Request, h *hold) (user string, err error) {
 		h.Ticket = s.room.Ticket(r)
@@ -57,5 +58,5 @@ func login(r *http.Request) (email string, err error) {
 	if email := r.Header.Get("From"); email != "" {
 		return email, nil
 	}
-	return "", processingunit.Refusal("log-in")
+	return "", errLogIn
 }

@@ -11,48 +11,43 @@ import (
 
 // tables has a space for each table.
 type tables struct {
-	Seats     *grid.Space[Seat]
-	Customers *grid.Space[Customer]
-	Orders    *grid.Space[Order]
+	Stock  *grid.Space[Stock]
+	Orders *grid.Space[Order]
 }
 
 // declareTables makes the spaces, their reader and their sink. A deployment compares each struct with its table.
 func declareTables(u *processingunit.Unit) *tables {
 	return &tables{
-		Seats:     processingunit.Table[Seat](u, "seats", processingunit.DatabaseOwns),
-		Customers: processingunit.Table[Customer](u, "customers", processingunit.GridOwns),
-		Orders:    processingunit.Table[Order](u, "orders", processingunit.GridOwns),
+		Stock:  processingunit.TableWith[Stock](u, "stock", processingunit.Shared, stockOptions),
+		Orders: processingunit.TableWith[Order](u, "orders", processingunit.GridOwns, orderOptions),
 	}
 }
 
 // counters returns the method Count of each space, by its name.
 func (t *tables) counters() map[string]func(context.Context, grid.Filter) (int64, error) {
 	return map[string]func(context.Context, grid.Filter) (int64, error){
-		"seats":     t.Seats.Count,
-		"customers": t.Customers.Count,
-		"orders":    t.Orders.Count,
+		"stock":  t.Stock.Count,
+		"orders": t.Orders.Count,
 	}
 }
 
-// Seat is a row of the table seats.
-type Seat struct {
-	Section string          `grid:"section,key"`
-	Number  int32           `grid:"number,key"`
-	Price   decimal.Decimal `grid:"price,notnull,decimal=8:2"`
-}
+// Stock is a row of the table stock.
+type Stock struct {
+	_ struct{} `grid:"stock_check" check:"sold <= seats"`
 
-// Customer is a row of the table customers.
-type Customer struct {
-	ID    int64  `grid:"id,key,auto"`
-	Email string `grid:"email,notnull,unique"`
+	Section  string          `grid:"section,key"`
+	Price    decimal.Decimal `grid:"price,notnull,decimal=8:2"`
+	Seats    int32           `grid:"seats,notnull"`
+	Sold     int32           `grid:"sold,notnull"`
+	Original grid.Original   `grid:"-" json:"-"`
 }
 
 // Order is a row of the table orders.
 type Order struct {
-	ID         int64           `grid:"id,key,auto"`
-	CustomerID int64           `grid:"customer_id,notnull,references=customers"`
-	Section    string          `grid:"section,notnull,unique=one_order_per_seat:1,references=seats:1"`
-	Number     int32           `grid:"number,notnull,unique=one_order_per_seat:2,references=seats:2"`
-	Price      decimal.Decimal `grid:"price,notnull,decimal=8:2"`
-	Status     string          `grid:"status,notnull"`
+	ID       int64           `grid:"id,key,auto"`
+	Section  string          `grid:"section,notnull,references=stock"`
+	Email    string          `grid:"email,notnull"`
+	Price    decimal.Decimal `grid:"price,notnull,decimal=8:2"`
+	Status   string          `grid:"status,notnull"`
+	Original grid.Original   `grid:"-" json:"-"`
 }

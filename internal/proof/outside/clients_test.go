@@ -23,7 +23,7 @@ var (
 )
 
 // The Python and TypeScript clients of the manual are generated from the document of the guide's sale. Each buys a seat, and tells
-// "sold" from "log in" by type. Each also waits in a paused room and keeps its place.
+// "sold out" from "log in" by type. Each also waits in a paused room and keeps its place.
 func TestGeneratedClientsBuyASeat(t *testing.T) {
 	if !*clients {
 		t.Skip("run it with make openapi-sale")
@@ -73,8 +73,8 @@ func TestGeneratedClientsBuyASeat(t *testing.T) {
 	}
 
 	var sold string
-	const query = "SELECT string_agg(number || ' ' || email, ', ' ORDER BY number) FROM orders JOIN customers c ON c.id = customer_id"
-	if err := conn.QueryRow(t.Context(), query).Scan(&sold); err != nil || sold != "8 ann@example.com, 9 ann@example.com" {
+	const query = "SELECT string_agg(section || ' ' || email, ', ') FROM orders WHERE status = 'held'"
+	if err := conn.QueryRow(t.Context(), query).Scan(&sold); err != nil || sold != "stalls ann@example.com, stalls ann@example.com" {
 		t.Errorf("the table has %q: %v", sold, err)
 	}
 }
