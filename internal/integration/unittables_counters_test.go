@@ -80,11 +80,7 @@ func TestAUnitSharesACounter(t *testing.T) {
 		must(t, g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(false)}))
 		must(t, errors.Join(g.FlushSink(ctx, "shop"), g.WaitReader(ctx, "shop")))
 	}
-	must(t, g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(true)}))
-	s.await("the pause", func() bool {
-		status, err := g.Inspect(ctx, g.Members()[0].ID, "sinks")
-		return err == nil && strings.Contains(string(status), `"paused"`)
-	})
+	s.pause(g)
 	must(t, errors.Join(u.hold(ctx, 1, 1, 20), u.hold(ctx, 2, 1, 10), u.hold(ctx, 3, 1, 12), u.hold(ctx, 4, 2, 1), u.hold(ctx, 4, 1, 10)))
 	s.sql(`UPDATE stock SET allocated = coalesce(allocated, 0) + 80 WHERE id = 1; UPDATE stock SET threshold = 5 WHERE id = 2;
 		UPDATE stock SET in_stock = 10 WHERE id = 3; DELETE FROM buyers WHERE id = 2`)

@@ -131,7 +131,7 @@ func TestKeepForRemovesOnlyStoredEntries(t *testing.T) {
 		t.Errorf("memory has %d orders, %d of their lines, and %d entries with a dead letter", orders, lines, refused)
 	}
 
-	must(t, g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(true)}))
+	s.pause(g)
 	must(t, errors.Join(u.sell(ctx, "cem", 4), g.Close()))
 	g, u = s.open(), newRowsShop(processingunit.GridOwns, time.Second, time.Second)
 	must(t, u.Deploy(ctx, g))
@@ -154,7 +154,7 @@ func TestNewRowsOnlyRestoresARejectedDelete(t *testing.T) {
 	must(t, u.Deploy(ctx, g))
 	_, err := u.orders.Write(ctx, order{ID: 7, Buyer: "bob"})
 	must(t, errors.Join(err, g.FlushSink(ctx, "shop")))
-	s.pauseSink(g)
+	s.pause(g)
 	_, err = u.orders.Delete(ctx, 7)
 	must(t, err)
 	s.sql("UPDATE orders SET buyer = 'cem'")

@@ -92,7 +92,7 @@ func TestAnOptionalFieldPrecedesItsColumn(t *testing.T) {
 		t.Error("the sink warns of a field that is zero")
 	}
 
-	must(t, g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(true)}))
+	s.pause(g)
 	sell(ctx, "cem")
 	s.sql(addGift)
 	sell(ctx, "dee")

@@ -114,15 +114,6 @@ func (s *tableSite) wantMissing(g *grid.Grid, missing int64) {
 	}
 }
 
-func (s *tableSite) pauseSink(g *grid.Grid) {
-	s.Helper()
-	must(s, g.AlterSink(s.Context(), "shop", grid.SinkAlteration{Paused: new(true)}))
-	s.await("the pause", func() bool {
-		status, err := g.Inspect(s.Context(), g.Members()[0].ID, "sinks")
-		return err == nil && strings.Contains(string(status), `"paused"`)
-	})
-}
-
 // logLengths returns the last index in the log of each group that has partitions.
 func (s *tableSite) logLengths(g *grid.Grid) (lengths []uint64) {
 	var status struct {
@@ -154,7 +145,7 @@ func TestARoutedTransactionCommitsInOnePhase(t *testing.T) {
 		def, _ := g.Router().State().Space("tickets")
 		return !slices.ContainsFunc(def.Constraints, func(c space.Constraint) bool { return !c.Verified })
 	})
-	s.pauseSink(g)
+	s.pause(g)
 	calls := uint64(0)
 	entries := func(r ticketRequest) (n uint64) {
 		before := s.logLengths(g)
@@ -340,7 +331,7 @@ func TestRoutedTablesAreShared(t *testing.T) {
 	if _, err := b.venues.Write(ctx, venue{"good"}); err != nil || s.sql("SELECT count(*) FROM venues") != "10" {
 		t.Errorf("a venue that it takes: %v", err)
 	}
-	s.pauseSink(g)
+	s.pause(g)
 	for _, name := range []string{"v1", "v2"} {
 		_, err := sellTicket.Call(ctx, g, ticketRequest{name, name})
 		must(t, err)

@@ -29,7 +29,8 @@ func TestWhereCanMove(t *testing.T) {
 				}
 				return ids
 			}
-			must(t, errors.Join(u.Deploy(ctx, g), g.WaitReader(ctx, "shop"), g.AlterSink(ctx, "shop", grid.SinkAlteration{Paused: new(true)})))
+			must(t, errors.Join(u.Deploy(ctx, g), g.WaitReader(ctx, "shop")))
+			s.pause(g)
 			_, err := orders.Write(ctx, order{ID: 2, Buyer: "bob"})
 			must(t, errors.Join(err, g.Close()))
 

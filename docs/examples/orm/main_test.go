@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -69,18 +70,11 @@ func TestBothSidesSell(t *testing.T) {
 		var tables string
 		must(t, conn.QueryRow(ctx, `SELECT format('%s of %s: %s', allocated, in_stock, (SELECT string_agg(email, ' ' ORDER BY email) FROM orders))
 			FROM stock`).Scan(&tables))
-		poll := time.NewTicker(pollTime)
-		defer poll.Stop()
-		for deadline := time.Now().Add(patience); ; <-poll.C {
-			if got := fmt.Sprintf("%s; charged %v; told %v", tables, &charged, &told); got == want {
-				return
-			} else if time.Now().After(deadline) {
-				t.Fatalf("got %q, want %q", got, want)
-			}
-		}
+		await(t, want, func() string { return fmt.Sprintf("%s; charged %v; told %v", tables, &charged, &told) })
 	}
 
 	must(t, g.AlterSink(ctx, unitName, grid.SinkAlteration{Paused: new(true)}))
+	await(t, "paused", func() string { return sinkState(t, g) }) // the member follows after AlterSink has returned
 	buyAs("ann", nil)
 	buyAs("bob", nil)
 	buyAs("cat", nil)
@@ -97,6 +91,34 @@ func TestBothSidesSell(t *testing.T) {
 	buyAs("dan", nil)
 	buyAs("cat", grid.ErrCheck)
 	expect("4 of 4: ann bob dan eve@example.com; charged ann bob dan; told cat")
+}
+
+// await polls until current returns want.
+func await(t *testing.T, want string, current func() string) {
+	t.Helper()
+	poll := time.NewTicker(pollTime)
+	defer poll.Stop()
+	for deadline := time.Now().Add(patience); ; <-poll.C {
+		if got := current(); got == want {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	}
+}
+
+// sinkState returns the state of the unit's sink, or "" while the member does not feed it.
+func sinkState(t *testing.T, g *grid.Grid) string {
+	t.Helper()
+	text, err := g.Inspect(t.Context(), g.Members()[0].ID, "sinks")
+	var all []grid.SinkStatus
+	must(t, errors.Join(err, json.Unmarshal(text, &all)))
+	for i := range all {
+		if all[i].Sink == unitName {
+			return all[i].State
+		}
+	}
+	return ""
 }
 
 // recipients records the address of each call to a service, by its idempotency key.
