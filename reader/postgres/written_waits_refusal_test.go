@@ -100,7 +100,7 @@ func TestALockedSlotDelaysNoOther(t *testing.T) {
 					answered.Store(true)
 				})
 			}
-			h.eventually("the buyers wait", func() bool { return h.waits() >= asked+uint64(len(routes)) })
+			h.eventually("the buyers wait", func() bool { return h.waits() >= asked+uint64(len(routes)) || answered.Load() })
 			h.must(h.call(stay{slot + 5, slot + 5, slot + 5, "bob"}))
 			if first = !answered.Load(); !givesUp {
 				buyers.Wait()
@@ -109,10 +109,15 @@ func TestALockedSlotDelaysNoOther(t *testing.T) {
 			buyers.Wait()
 			return first, answers
 		}
-		// A scene is repeated if the machine has stalled for as long as a buyer waits.
+		// A scene is repeated if the machine has stalled for as long as a buyer waits. A shorter stall can end a leadership, and
+		// with it an attempt, whose call then cannot know that it has had no effect.
 		h.eventually("the other booking is answered first", func() bool {
 			first, answers := scene(false)
 			for _, err := range answers {
+				if errors.Is(err, grid.ErrIndeterminate) {
+					first = false
+					continue
+				}
 				h.wantError(err, grid.ErrUnavailable, "has locked", "nothing was changed")
 			}
 			return first
