@@ -81,6 +81,7 @@ func (s *till) wantUnstored() {
 func TestJobWaitsWhenTheDatabaseIsSetBack(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t, "wal_level = logical", "fsync = off")
+	t.Cleanup(func() { _ = server.Close() })
 	s := &till{owned: newWritten(t, openSingle(t), server.NewDatabase(t), tillSchema, tablesOfTill("shared"))}
 	s.must(s.unit(false).Deploy(s.bounded(), s.g))
 	s.must(server.Stop())

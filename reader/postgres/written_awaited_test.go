@@ -505,7 +505,9 @@ func TestPaymentsFollowTheTablesThroughFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server, members := postgrestest.Start(t, "wal_level = logical", "fsync = off"), gridtest.New(t, 3, append(c.options, configureOwned)...)
+			server := postgrestest.Start(t, "wal_level = logical", "fsync = off")
+			t.Cleanup(func() { _ = server.Close() })
+			members := gridtest.New(t, 3, append(c.options, configureOwned)...)
 			s := &till{owned: newWritten(t, members.Dial(), server.NewDatabase(t), tillSchema, tablesOfTill(c.owner))}
 			members.Deploy(func() *processingunit.Unit { return s.unit(false) })
 			s.must(s.unit(true).DeployWorkers(s.bounded(), members.Dial()))

@@ -135,6 +135,7 @@ func (r *rush) audit(rejected int) {
 func TestCountersWhenTheDatabaseIsSetBack(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t, "wal_level = logical", "fsync = off")
+	t.Cleanup(func() { _ = server.Close() })
 	sides := map[source.Owner]*stockroom{source.OwnerGrid: nil, source.OwnerDatabase: nil}
 	for keep := range sides {
 		sides[keep] = &stockroom{owned: newWritten(t, openSingle(t), server.NewDatabase(t), stockSchema, countedTables)}

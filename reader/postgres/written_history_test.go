@@ -119,6 +119,7 @@ func TestHistoryOfASharedOrder(t *testing.T) {
 func TestHistoryOfAnOwnedOrder(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t, "wal_level = logical", "fsync = off")
+	t.Cleanup(func() { _ = server.Close() })
 	s := &till{owned: newWritten(t, openSingle(t), server.NewDatabase(t), tillSchema, tablesOfTill("grid"))}
 	s.must(s.unit(false).Deploy(s.bounded(), s.g))
 	s.order(tillRequest{ID: 1, Amount: 101})

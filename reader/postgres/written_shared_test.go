@@ -175,6 +175,7 @@ func TestRejectionIsHandedOverOnce(t *testing.T) {
 func TestDatabaseIsSetBack(t *testing.T) {
 	t.Parallel()
 	server := postgrestest.Start(t, "wal_level = logical", "fsync = off")
+	t.Cleanup(func() { _ = server.Close() })
 	const schema = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)"
 	var all []*owned
 	for _, owner := range []string{"grid, follow: true", "shared", "shared"} {
