@@ -100,7 +100,7 @@ PROOF_TESTS = $$($(PROOF_FILES) | xargs grep -hoE '^func (Test|Fuzz|Example)[[:a
 
 proof: bin/spacegrid ## run the slow suites: the tests with the build tag proof
 	@$(COMPILE) -test -tags proof $(PROOF_PACKAGES)
-	@$(TEST) -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
+	@$(TEST) -timeout 20m -tags proof -run "^($(PROOF_TESTS))$$" $(PROOF_PACKAGES)
 
 # These packages test and measure the product, and are no part of it. The tests of the command and of the
 # provisioner run whole programs, whose packages are raced by themselves; make race has those too.
