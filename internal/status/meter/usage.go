@@ -38,7 +38,9 @@ type HotKey struct {
 // Usage samples the operations that a member serves, by space and by key. The zero value is ready, and all
 // methods may be called concurrently.
 type Usage struct {
-	sampler Sampler
+	// sampler picks reads and commands. keySampler picks single operations of commands, because counting a key costs
+	// far more than counting a space, and a command may have many.
+	sampler, keySampler Sampler
 
 	mu                sync.Mutex
 	spaces            map[space.ID]Operations
@@ -57,8 +59,8 @@ type keyCounts struct {
 
 // Read counts a read. The key is nil for a search.
 func (u *Usage) Read(id space.ID, key []byte) {
-	if weight := u.sampler.Weight(); weight > 0 {
-		u.add(id, key, Operations{Reads: uint64(weight)})
+	if weight := uint64(u.sampler.Weight()); weight > 0 {
+		u.add(id, Operations{Reads: weight}, key, weight)
 	}
 }
 
@@ -66,17 +68,17 @@ func (u *Usage) Read(id space.ID, key []byte) {
 // of a client's transaction have been counted already. Long polls for any entry are left out.
 func (u *Usage) Ops(ops []space.Op, handler bool) {
 	weight := uint64(u.sampler.Weight())
-	for i := 0; weight > 0 && i < len(ops); i++ {
+	for i := range ops {
 		switch o := &ops[i]; {
 		case o.Space == 0, o.Code == space.OpReadJobs, o.Wait > 0 && len(o.Key) == 0:
-		case o.Code == space.OpCheck, o.Code == space.OpCheckValue, o.Code == space.OpCheckMatch:
+		case isCheck(o):
 			if handler {
-				u.add(o.Space, o.Key, Operations{Reads: weight})
+				u.addOp(o, Operations{Reads: weight})
 			}
-		case o.Code == space.OpRead, o.Code == space.OpReadMatch, o.Code == space.OpStructure && structure.IsRead(o.Value):
-			u.add(o.Space, o.Key, Operations{Reads: weight})
+		case o.Code == space.OpRead, o.Code == space.OpReadMatch, o.Code == space.OpStructure && weight > 0 && structure.IsRead(o.Value):
+			u.addOp(o, Operations{Reads: weight})
 		default:
-			u.add(o.Space, o.Key, Operations{Writes: weight})
+			u.addOp(o, Operations{Writes: weight})
 		}
 	}
 }
@@ -84,14 +86,25 @@ func (u *Usage) Ops(ops []space.Op, handler bool) {
 // Checks counts the reads of a handler whose command another member counts.
 func (u *Usage) Checks(ops []space.Op) {
 	weight := uint64(u.sampler.Weight())
-	for i := 0; weight > 0 && i < len(ops); i++ {
-		if o := &ops[i]; o.Code == space.OpCheck || o.Code == space.OpCheckValue || o.Code == space.OpCheckMatch {
-			u.add(o.Space, o.Key, Operations{Reads: weight})
+	for i := range ops {
+		if o := &ops[i]; isCheck(o) {
+			u.addOp(o, Operations{Reads: weight})
 		}
 	}
 }
 
-func (u *Usage) add(id space.ID, key []byte, n Operations) {
+func isCheck(o *space.Op) bool {
+	return o.Code == space.OpCheck || o.Code == space.OpCheckValue || o.Code == space.OpCheckMatch
+}
+
+// addOp counts an operation for its space, unless n is zero, and samples its key.
+func (u *Usage) addOp(o *space.Op, n Operations) {
+	if keyWeight := uint64(u.keySampler.Weight()); keyWeight > 0 || n != (Operations{}) {
+		u.add(o.Space, n, o.Key, keyWeight)
+	}
+}
+
+func (u *Usage) add(id space.ID, n Operations, key []byte, keyWeight uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.spaces == nil {
@@ -102,7 +115,7 @@ func (u *Usage) add(id space.ID, key []byte, n Operations) {
 		return
 	}
 	u.spaces[id] = Operations{sum.Reads + n.Reads, sum.Writes + n.Writes}
-	if len(key) == 0 || len(key) > space.MaxKeyBytes {
+	if keyWeight == 0 || len(key) == 0 || len(key) > space.MaxKeyBytes {
 		return
 	}
 	count := u.current.counts[spaceKey{id, string(key)}] // a lookup does not copy the key
@@ -113,7 +126,7 @@ func (u *Usage) add(id space.ID, key []byte, n Operations) {
 		count = new(uint64)
 		u.current.counts[spaceKey{id, string(key)}] = count
 	}
-	*count += n.Reads + n.Writes
+	*count += keyWeight
 }
 
 // evict relies on the random order of map iteration.
@@ -132,9 +145,10 @@ func (k *keyCounts) evict() {
 }
 
 // Spaces returns the operations since the start, and forgets the spaces that no longer exist. Call it
-// every few seconds: it also resets the sampler and advances the windows of keys.
+// every few seconds: it also resets the samplers and advances the windows of keys.
 func (u *Usage) Spaces(exists func(space.ID) bool) map[space.ID]Operations {
 	u.sampler.Reset()
+	u.keySampler.Reset()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if now := time.Now(); u.spaces != nil && now.Sub(u.current.since) >= keyWindow {

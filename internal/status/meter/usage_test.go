@@ -32,6 +32,24 @@ func TestUsageEstimates(t *testing.T) {
 	}
 }
 
+// The keys of commands are sampled apart from their spaces, and a hot one still gets its share.
+func TestHotKeyOfLargeCommands(t *testing.T) {
+	const commands = 20_000
+	var u Usage
+	ops := make([]space.Op, 10)
+	for i := range commands {
+		for j := range ops {
+			ops[j] = space.Op{Code: space.OpWrite, Space: 1, Key: strconv.AppendInt(nil, int64(i*len(ops)+j), 10)}
+		}
+		ops[0].Key = []byte("hot")
+		u.Ops(ops, false)
+	}
+	count := u.current.counts[spaceKey{1, "hot"}]
+	if count == nil || *count < commands/2 || *count > 2*commands || string(u.HotKeys(1)[0].Key) != "hot" {
+		t.Errorf("the hot keys of %d commands are %v", commands, u.HotKeys(1))
+	}
+}
+
 // BenchmarkUsage is what sampling adds to a read on each of the two paths that sample it.
 func BenchmarkUsage(b *testing.B) {
 	var u Usage
