@@ -23,6 +23,14 @@ func (tx *Tx) endRead(begun time.Time) {
 	}
 }
 
+// endWait is endRead for the draw of an id, which seldom takes a request but may wait for the database. Counted as
+// computing, that wait would send the next runs to workers.
+func (tx *Tx) endWait(begun time.Time) {
+	if r := tx.handler; r != nil {
+		r.measured.Waiting += time.Since(begun)
+	}
+}
+
 // measure returns the figures of the run, which took so long in all.
 func (r *handlerRun) measure(took time.Duration) callroute.Run {
 	r.measured.Time = took

@@ -71,6 +71,7 @@ func (v txSpaceCore) drawID() (int64, error) {
 }
 
 func (v txSpaceCore) nextID(wish typed.IDWish) (int64, error) {
+	defer v.tx.endWait(v.tx.beginRead())
 	ctx := v.tx.ctx
 	if v.tx.source.asGrid() == nil {
 		ctx = access.With(ctx, nil) // a handler has the member's rights

@@ -30,9 +30,9 @@ func (r Report) Handler() Handler {
 
 // Run is one run of a handler.
 type Run struct {
-	// Time is how long it took, and Reading the part of that in its reads and searches. Reads is their number.
-	Time, Reading time.Duration
-	Reads         int
+	// Time is how long it took, Reading the part of that in its reads and searches, and Waiting that in its draws of ids.
+	Time, Reading, Waiting time.Duration
+	Reads                  int // the number of reads and searches
 }
 
 // paysWithoutReplica reports whether the leader would spend less on the run if a process without data made it. That
@@ -42,7 +42,7 @@ type Run struct {
 // member that passes most runs on, the handler would otherwise seem to compute for long enough, and never come back.
 func (r Run) paysWithoutReplica() bool {
 	own := min(r.Reading/time.Duration(max(r.Reads, 1)), remoteRead) // a longer one has waited
-	return r.Time-r.Reading >= mediumRun+time.Duration(max(r.Reads-1, 0))*(remoteRead+remoteReadFactor*own)
+	return r.Time-r.Reading-r.Waiting >= mediumRun+time.Duration(max(r.Reads-1, 0))*(remoteRead+remoteReadFactor*own)
 }
 
 const (

@@ -150,6 +150,7 @@ func TestWhichHandlersNeedAReplica(t *testing.T) {
 		"the same, with cold caches": {[]Run{{Time: 320 * us, Reading: 80 * us, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
 		"200 µs and 100 reads":       {[]Run{{Time: 400 * us, Reading: 200 * us, Reads: 100}}, Handler{Length: Long, NeedsReplica: true}},
 		"a read that waits":          {[]Run{{Time: 5020 * us, Reading: 5000 * us, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
+		"a wait for an id":           {[]Run{{Time: 5020 * us, Waiting: 5000 * us, Reads: 1}}, Handler{Length: Long, NeedsReplica: true}},
 		"interrupted now and then":   {[]Run{sale, sale, {Time: time.Second, Reads: 5}}, Handler{Length: Long, NeedsReplica: true}},
 		"a short run":                {[]Run{{Time: 10 * us, Reads: 1}}, Handler{Length: Short, NeedsReplica: true}},
 	} {
