@@ -61,8 +61,8 @@ type AppConfig struct {
 	Sides []string
 	// Members are numbers of members, each of which is measured; default 3.
 	Members []int
-	// Workers is the number of workers; default 0.
-	Workers int
+	// Workers are numbers of workers, each of which is measured with each number of members; default 0.
+	Workers []int
 	// Partitions is that of the grid; 0: see grid.Config.
 	Partitions int
 	// Groups is a number of raft groups or a policy, as for spacegrid serve, whose default it has.
@@ -93,6 +93,9 @@ func (c AppConfig) withDefaults() (AppConfig, error) {
 	if len(c.Members) == 0 {
 		c.Members = []int{3}
 	}
+	if len(c.Workers) == 0 {
+		c.Workers = []int{0}
+	}
 	orDefault(&c.Entry, entryAll)
 	orDefault(&c.Procs, 1)
 	orDefault(&c.Pool, appPool)
@@ -115,15 +118,15 @@ func (c AppConfig) validate() error {
 		return errNoProcesses
 	case slices.Min(c.Members) < 1 || slices.Max(c.Members) > scaleMembersMax:
 		return fmt.Errorf("bench: %v members (give 1 to %d)", c.Members, scaleMembersMax)
-	case c.Workers < 0 || c.Workers > scaleWorkersMax:
-		return fmt.Errorf("bench: %d workers (give 0 to %d)", c.Workers, scaleWorkersMax)
+	case slices.Min(c.Workers) < 0 || slices.Max(c.Workers) > scaleWorkersMax:
+		return fmt.Errorf("bench: %v workers (give 0 to %d)", c.Workers, scaleWorkersMax)
 	case c.Partitions < 0:
 		return fmt.Errorf("bench: %d partitions (give 1 or more, or 0 for the default)", c.Partitions)
 	case !validGroups(c.Groups):
 		return fmt.Errorf("bench: %q raft groups (give a number, memory, fewest, prefer-one or auto)", c.Groups)
 	case !slices.Contains([]string{entryAll, entryMembers, entryWorkers}, c.Entry):
 		return fmt.Errorf("bench: unknown entry %q (give all, members or workers)", c.Entry)
-	case c.Entry == entryWorkers && c.Workers == 0:
+	case c.Entry == entryWorkers && slices.Min(c.Workers) == 0:
 		return errors.New("bench: requests are to enter at workers, but there are none")
 	case c.Procs < 1:
 		return fmt.Errorf("bench: GOMAXPROCS of %d (give 1 or more)", c.Procs)
@@ -176,13 +179,28 @@ type appCell struct {
 	cfg      *AppConfig
 	workload *workload.Workload
 	side     appSide
-	members  int // 0 for a peer
+	appSize  // zero for a peer
 	runs     []AppRun
+}
+
+// appSize is the processes of a grid.
+type appSize struct{ members, workers int }
+
+func (c *AppConfig) sizes() (sizes []appSize) {
+	for _, members := range c.Members {
+		for _, workers := range c.Workers {
+			sizes = append(sizes, appSize{members, workers})
+		}
+	}
+	return sizes
 }
 
 // place names the side, and the size of a grid if several are measured.
 func (c *appCell) place() string {
-	if c.side.isGrid() && len(c.cfg.Members) > 1 {
+	switch {
+	case c.side.isGrid() && len(c.cfg.Workers) > 1:
+		return fmt.Sprintf("%s-%d+%d", c.side.name, c.members, c.workers)
+	case c.side.isGrid() && len(c.cfg.Members) > 1:
 		return fmt.Sprintf("%s-%d", c.side.name, c.members)
 	}
 	return c.side.name
@@ -194,12 +212,12 @@ func (c *AppConfig) cells() (cells []*appCell) {
 			if !slices.Contains(c.Workloads, w.Name) || !slices.Contains(c.Sides, side.name) {
 				continue
 			}
-			sizes := []int{0}
+			sizes := []appSize{{}}
 			if side.isGrid() {
-				sizes = c.Members
+				sizes = c.sizes()
 			}
-			for _, members := range sizes {
-				cells = append(cells, &appCell{cfg: c, workload: w, side: side, members: members})
+			for _, size := range sizes {
+				cells = append(cells, &appCell{cfg: c, workload: w, side: side, appSize: size})
 			}
 		}
 	}
@@ -207,12 +225,12 @@ func (c *AppConfig) cells() (cells []*appCell) {
 }
 
 // entries returns those of the addresses of the members and then the workers at which requests enter.
-func (c *AppConfig) entries(addrs []string) []string {
-	switch c.Entry {
+func (c *appCell) entries(addrs []string) []string {
+	switch c.cfg.Entry {
 	case entryMembers:
-		return addrs[:len(addrs)-c.Workers]
+		return addrs[:c.members]
 	case entryWorkers:
-		return addrs[len(addrs)-c.Workers:]
+		return addrs[c.members:]
 	}
 	return addrs
 }
@@ -234,10 +252,10 @@ func (c *AppConfig) describe(report *Report, cells []*appCell) {
 		}
 	}
 	if slices.Contains(c.Sides, thisBuild) {
-		for _, members := range c.Members {
-			place := (&appCell{cfg: c, side: appSides[0], members: members}).place()
-			report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", place, members, c.Workers, c.Procs)
-			report.notef("app: requests enter evenly at %d of these processes (%s)", len(c.entries(make([]string, members+c.Workers))), c.Entry)
+		for _, size := range c.sizes() {
+			cell := &appCell{cfg: c, side: appSides[0], appSize: size}
+			report.notef("app: %s is %d members on disk and %d workers, each with GOMAXPROCS=%d, in front of one PostgreSQL server", cell.place(), size.members, size.workers, c.Procs)
+			report.notef("app: requests enter evenly at %d of these processes (%s)", len(cell.entries(make([]string, size.members+size.workers))), c.Entry)
 		}
 	}
 	if slices.ContainsFunc(c.Sides, func(side string) bool { return side != thisBuild }) {

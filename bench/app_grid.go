@@ -37,8 +37,8 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	processes := g.members + g.cfg.Workers
-	free, err := ports.Free(ctx, processes+g.cfg.Workers)
+	processes := g.members + g.workers
+	free, err := ports.Free(ctx, processes+g.workers)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (g *appGrid) start(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 	}
-	return g.cfg.entries(routes), nil
+	return g.entries(routes), nil
 }
 
 // startMember starts the process of a member, and does not wait for it.

@@ -18,7 +18,7 @@ const (
 // AppResult is one workload on one side.
 type AppResult struct {
 	Workload string `json:"workload"`
-	// Side has the number of members appended, as in spacegrid-6, if several were measured.
+	// Side has the number of members appended, as in spacegrid-6, if several were measured, or both numbers, as in spacegrid-3+2.
 	Side string `json:"side"`
 	// Members and Workers are 0 for a peer.
 	Members int `json:"members"`
@@ -105,7 +105,7 @@ func (r *Report) addApps(cells []*appCell) {
 			if other.side.isGrid() {
 				against = c.workload.Baseline
 			}
-			if c.side.isGrid() && other.workload.Name == against && (!other.side.isGrid() || other.members == c.members) {
+			if c.side.isGrid() && other.workload.Name == against && (!other.side.isGrid() || other.appSize == c.appSize) {
 				r.AppRatios = append(r.AppRatios, AppRatio{
 					Workload: c.workload.Name, Side: c.place(), AgainstWorkload: against, AgainstSide: other.place(),
 					PerSecond: c.ratio(other, (*AppRun).rate), DatabaseCPU: c.ratio(other, (*AppRun).databaseCPU),
@@ -124,7 +124,7 @@ func (c *appCell) result(cells []*appCell) AppResult {
 	}
 	if c.side.isGrid() {
 		first := cells[slices.IndexFunc(cells, func(o *appCell) bool { return o.workload == c.workload && o.side.isGrid() })]
-		a.Members, a.Workers = c.members, c.cfg.Workers
+		a.Members, a.Workers = c.members, c.workers
 		a.RelativeCapacity = quotient(a.Capacity.Median, first.spread((*AppRun).capacity).Median)
 	}
 	return a

@@ -50,7 +50,7 @@ func TestAppWorkloads(t *testing.T) {
 		cfg   AppConfig
 		peers []string
 	}{
-		{AppConfig{Workloads: []string{"hold"}, Members: []int{3}, Workers: 1, Scale: 0.001, Load: Load{Rate: 200}}, []string{"function-3"}},
+		{AppConfig{Workloads: []string{"hold"}, Members: []int{3}, Workers: []int{1}, Scale: 0.001, Load: Load{Rate: 200}}, []string{"function-3"}},
 		{AppConfig{Workloads: []string{"hold-no-search"}, Scale: 0.001, Load: Load{Rate: 200}}, []string{"statements-1"}},
 		{AppConfig{Workloads: []string{"refused"}, Scale: 0.00002}, []string{"function-1"}},
 		{AppConfig{Workloads: []string{"paid"}, Scale: 0.001, Load: Load{Rate: 200}}, []string{"function-1", "statements-1"}},
@@ -94,7 +94,7 @@ func tryAppCell(t *testing.T, cell *appCell) {
 	}
 	processes, first := cell.side.servers+2, roleServer
 	if cell.side.isGrid() {
-		processes, first = cell.members+cell.cfg.Workers+2, roleLeader
+		processes, first = cell.members+cell.workers+2, roleLeader
 	}
 	if len(run.Processes) != processes || run.cpu(first) <= 0 || slices.ContainsFunc(run.Processes, func(p ProcessCost) bool { return p.CPU <= 0 }) {
 		t.Errorf("the processes are %+v", run.Processes)

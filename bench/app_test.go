@@ -40,7 +40,7 @@ func TestAppRefusesSettings(t *testing.T) {
 		`unknown workload "sale"`: {Workloads: []string{"sale"}},
 		`unknown side "postgres"`: {Sides: []string{"postgres"}},
 		"[3 16] members":          {Members: []int{3, 16}},
-		"-1 workers":              {Workers: -1},
+		"[-1] workers":            {Workers: []int{-1}},
 		"-1 partitions":           {Partitions: -1},
 		`"few" raft groups`:       {Groups: "few"},
 		"-1 warehouses":           {Warehouses: -1},
@@ -129,8 +129,8 @@ func TestAppSizes(t *testing.T) {
 // Requests enter at every member and worker, unless only one kind is named.
 func TestAppEntries(t *testing.T) {
 	for entry, want := range map[string]string{"": "m1 m2 m3 w1 w2", "members": "m1 m2 m3", "workers": "w1 w2"} {
-		cfg, err := AppConfig{Program: "absent", Workers: 2, Entry: entry}.withDefaults()
-		if got := strings.Join(cfg.entries(strings.Fields("m1 m2 m3 w1 w2")), " "); got != want || err != nil {
+		cfg, err := AppConfig{Program: "absent", Workers: []int{2}, Entry: entry}.withDefaults()
+		if got := strings.Join(cfg.cells()[0].entries(strings.Fields("m1 m2 m3 w1 w2")), " "); got != want || err != nil {
 			t.Errorf("with the entry %q they enter at %s: %v", entry, got, err)
 		}
 	}

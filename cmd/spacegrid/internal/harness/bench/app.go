@@ -23,8 +23,8 @@ func appCommand(a *cli.App) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "app",
 		Short: "Measure whole applications, on a grid and on PostgreSQL alone",
-		Long: `Send HTTP requests with request ids to applications on tables of PostgreSQL: the guide's
-sale, a shop, and a workload derived from TPC-C. Each runs on a grid, and on net/http and
+		Long: `Send HTTP requests with request ids to applications on tables of PostgreSQL: a sale of
+seats, a shop, and a workload derived from TPC-C. Each runs on a grid, and on net/http and
 pgx with stored functions or ordinary statements, on one server or on three with quorum
 commit. A run counts once its background work has drained and its tables are right. The
 report has the processor time of every process, and the capacity: one second divided by
@@ -55,7 +55,7 @@ the time of the busiest one. It needs Linux and PostgreSQL.`,
 	p.DurationVar(&cfg.Load.Warmup, "warmup", time.Second, "how long nothing is counted before that")
 	p.IntVar(&cfg.Runs, "runs", 1, "how often each workload is measured on each side, in turns; the report has the medians")
 	p.IntSliceVar(&cfg.Members, "members", []int{3}, "numbers of durable members, which are measured in turns")
-	p.IntVar(&cfg.Workers, "workers", 0, "workers")
+	p.IntSliceVar(&cfg.Workers, "workers", []int{0}, "numbers of workers, each of which is measured with each number of members")
 	p.StringVar(&cfg.Entry, "entry", "all", "processes over which the connections are spread evenly: all, members or workers")
 	p.StringVar(&cfg.Groups, "groups", "", "raft groups: a number or a policy such as fewest (default: as for spacegrid serve)")
 	p.IntVar(&cfg.Partitions, "partitions", 0, "partitions (default: as for spacegrid serve)")
