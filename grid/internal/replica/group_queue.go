@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/spacegrid/spacegrid/internal/sys/commitdelay"
 )
 
 const (
@@ -16,13 +18,6 @@ const (
 	maxWaiting = 1 << 16
 	// maxWaitingBytes limits the queue by size.
 	maxWaitingBytes = 64 << 20
-
-	// A leader waits for more commands if a round and its backlog have at least minCommandsToGather, and the backlog has
-	// fewer than fullRound, over which a round's own cost hardly counts. It waits for half as long as the round took,
-	// within these bounds. An idle process sleeps for a millisecond at least, so it does not wait after a faster round.
-	minCommandsToGather          = 16
-	fullRound                    = 128
-	minGatherTime, maxGatherTime = time.Millisecond, 4 * time.Millisecond
 )
 
 // Caller is who waits for the outcome of a command.
@@ -45,6 +40,7 @@ type queuedCommand struct {
 type proposalQueue struct {
 	wake      chan struct{}       // one slot; signaled whenever there may be work
 	onBacklog func(time.Duration) // GroupConfig.OnBacklog
+	delays    commitdelay.Policy  // used only by gather
 
 	mu struct {
 		sync.Mutex
@@ -126,23 +122,24 @@ func (q *proposalQueue) take(batch []queuedCommand, commands, bytes int) []queue
 	return batch
 }
 
-// gather delays the next round under load, so that it carries more commands (a commit delay). A round of done commands has
-// just ended, and backlog others arrived meanwhile. Without a delay those two sets of callers would take turns, and pay for
-// a round each. So gather waits until the first have submitted again. It returns at once if there is no backlog.
+// gather delays the next round under load, so that it carries more commands: see package commitdelay. A round of done
+// commands has just ended, and backlog others arrived meanwhile.
 func (q *proposalQueue) gather(done, backlog int, took time.Duration) {
-	wait := min(took/2, maxGatherTime)
-	if backlog == 0 || done+backlog < minCommandsToGather || wait < minGatherTime {
+	d := q.delays.After(done, backlog, took)
+	if d.Target == 0 {
 		return
 	}
-	timer := time.NewTimer(wait)
+	timer := time.NewTimer(d.Limit)
 	defer timer.Stop()
-	for q.lacks(min(done+backlog, fullRound)) {
+	for q.lacks(d.Target) {
 		select {
 		case <-q.wake:
 		case <-timer.C:
+			q.delays.Record(d, false)
 			return
 		}
 	}
+	q.delays.Record(d, true)
 }
 
 // lacks reports whether the queue is open and has fewer than n commands. put then signals when it has n.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/spacegrid/spacegrid/internal/sys/commitdelay"
 )
 
 // A caller that is runnable when a batch is taken gets its command into that batch.
@@ -55,8 +57,8 @@ func TestQueueDropsAbandonedCommands(t *testing.T) {
 	}
 }
 
-// A leader with a backlog waits until the callers of its last round have submitted again, for at most half of that round. It
-// never waits without a backlog, for a few callers, or after a fast round.
+// A leader waits until the callers of its last round have submitted again, for at most twice that round. It never waits for a
+// few callers, with a full round, or after a fast one.
 func TestALeaderGathersOnlyUnderLoad(t *testing.T) {
 	const think = 500 * time.Microsecond
 	for _, c := range []struct {
@@ -64,11 +66,10 @@ func TestALeaderGathersOnlyUnderLoad(t *testing.T) {
 		took, want               time.Duration
 	}{
 		{done: 20, backlog: 10, returning: 20, took: 4 * time.Millisecond, want: think},
-		{done: 20, backlog: 10, returning: 19, took: 4 * time.Millisecond, want: 2 * time.Millisecond},
-		{done: 20, backlog: 10, took: time.Second, want: maxGatherTime},
-		{done: 20, returning: 20, took: time.Second},
+		{done: 20, backlog: 10, returning: 19, took: 2 * time.Millisecond, want: 4 * time.Millisecond},
+		{done: 20, returning: 20, took: time.Second, want: think},
 		{done: 2, backlog: 2, took: time.Second},
-		{done: 20, backlog: fullRound, took: time.Second},
+		{done: 20, backlog: commitdelay.FullRound, took: time.Second},
 		{done: 20, backlog: 10, took: time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {

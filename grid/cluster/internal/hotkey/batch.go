@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
+	"github.com/spacegrid/spacegrid/internal/sys/commitdelay"
 )
 
 // A queue is served in batches, like group commit. The handlers of a batch run one after another,
@@ -29,6 +30,8 @@ const (
 	MaxBatchBytes = 1 << 20
 	maxBatchCalls = 1024
 	batchTime     = 5 * time.Millisecond
+	// delayedBatchTime replaces batchTime until the batch has the calls that its commit delay asks for.
+	delayedBatchTime = 15 * time.Millisecond
 	// LongBatch is the number of calls from which the next batch is pipelined behind this one, even
 	// if the queue is empty for now. Shorter batches gain more from sharing one raft round trip.
 	LongBatch = 128
@@ -59,6 +62,9 @@ type callBatch struct {
 	locked map[keylock.Key]keylock.Mode
 	owner  space.TxnID
 	buffer *commandBuffer // of the goroutine that runs the handlers
+	// taken counts the calls that it has taken from the queue, and takenBefore those that had left before it began.
+	taken, takenBefore int
+	delay              commitdelay.Delay // whose Limit is what is left of it
 
 	mu struct {
 		sync.Mutex
@@ -108,7 +114,7 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 			sc.Release(kq.l.NotLeader())
 			return
 		}
-		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left, buffer: buffer}
+		r := &callBatch{sc: sc, queue: kq, inFlight: ahead, overlay: left, buffer: buffer, takenBefore: sc.takenFrom(kq)}
 		r.overlay.calls = calls
 		if ahead == nil {
 			sc.servePauses(kq)
@@ -124,6 +130,9 @@ func (sc *Scheduler) serveQueue(kq *keyQueue) {
 		r.timer = time.AfterFunc(HandlerTime, r.takeOver)
 		if !r.run() {
 			return
+		}
+		if r.taken > 0 {
+			r.recordDelay()
 		}
 		ahead, left = nil, writeOverlay{}
 		calls, last = max(last, len(r.mu.served)), len(r.mu.served)
@@ -214,19 +223,19 @@ func (r *callBatch) add(s executedCall, ops []space.Op, at time.Time) bool {
 // run runs the handlers of the batch. It returns false if another goroutine has taken over the queue.
 func (r *callBatch) run() bool {
 	at := r.begun
-	for n := 0; !r.full; {
-		if r.cut = n == maxBatchCalls || r.bytes >= MaxBatchBytes || r.late(at); r.cut {
+	for !r.full {
+		if r.cut = r.taken == maxBatchCalls || r.bytes >= MaxBatchBytes || r.late(at); r.cut {
 			break
 		}
 		q := r.sc.next(r.queue, at)
 		if q == nil {
-			if !r.awaitCall(at) {
+			if !r.awaitCall(at) && !r.delayCommit() {
 				break
 			}
 			at = time.Now()
 			continue
 		}
-		n++
+		r.taken++
 		s, ops, some := r.serve(q, at)
 		r.searched = r.searched || q.searchesPartitions.Load()
 		switch {
@@ -267,7 +276,10 @@ func (r *callBatch) awaitCall(now time.Time) bool {
 // late reports whether the batch has used up its time for running handlers.
 func (r *callBatch) late(now time.Time) bool {
 	took := now.Sub(r.begun)
-	return took >= pipelinedBatchTime || took >= batchTime && !r.inFlight.pending()
+	if took < batchTime || took >= pipelinedBatchTime {
+		return took >= batchTime
+	}
+	return !r.inFlight.pending() && (took >= delayedBatchTime || !r.lacksCalls())
 }
 
 // serve runs one call on the overlay, as of the time at. It returns false if the call stays out of the batch because it
@@ -342,7 +354,7 @@ func (r *callBatch) finish() (whole bool) {
 		r.requeueAll()
 		return false
 	}
-	whole, beaten := sc.commit(l, r.mu.served, r.retry)
+	whole, beaten := sc.commit(l, r.mu.served, r.noteCommit, r.retry)
 	sc.served(r.queue, beaten)
 	return whole
 }

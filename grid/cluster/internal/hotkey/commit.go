@@ -12,8 +12,9 @@ import (
 type retryFunc func(*queuedCall, retryDecision)
 
 // commit proposes the commands of a batch in order, validates its refusals, and answers its calls or passes them to retry.
-// It blocks until the commands are applied. whole reports whether all have committed, and beaten whether all calls were retried.
-func (sc *Scheduler) commit(l Leader, served []executedCall, retry retryFunc) (whole, beaten bool) {
+// It blocks until the commands are applied, and then calls applied before it answers them. whole reports whether all have
+// committed, and beaten whether all calls were retried.
+func (sc *Scheduler) commit(l Leader, served []executedCall, applied func(took time.Duration), retry retryFunc) (whole, beaten bool) {
 	subs := make([]rpc.Submission, 0, len(served))
 	var refused []executedCall
 	for i := range served {
@@ -38,6 +39,7 @@ func (sc *Scheduler) commit(l Leader, served []executedCall, retry retryFunc) (w
 
 	proposed := time.Now()
 	outs := l.Submit(sc.ctx, subs)
+	applied(time.Since(proposed))
 	for i := range served {
 		s := &served[i]
 		if s.refused != nil {

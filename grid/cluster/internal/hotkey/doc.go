@@ -12,7 +12,7 @@
 //   - After it loses a conflict, or if its key already has a queue, it waits in a per-key queue
 //     (scheduler.go, queue.go). One goroutine serves the queue in batches (batch.go). Each handler of
 //     a batch runs speculatively on the uncommitted writes of those before it (overlay.go, view.go),
-//     and their commands are proposed together.
+//     and their commands are proposed together, under load after a delay (delay.go).
 //
 // The speculation cannot cause a wrong result: Apply validates the checks of every command, so a
 // wrong guess aborts and is retried. A handler error that produces no command is validated on the

@@ -234,7 +234,7 @@ func (x *lanes) run(q *queuedCall, buf *commandBuffer, now time.Time) executedCa
 // commit proposes the commands of calls that have one leader, and answers the calls or moves them on.
 func (x *lanes) commit(served []executedCall) {
 	l := served[0].q.leader
-	x.sc.commit(l, served, func(q *queuedCall, v retryDecision) {
+	x.sc.commit(l, served, func(time.Duration) {}, func(q *queuedCall, v retryDecision) {
 		if v.locked { // it has to pause first
 			q.finish(rpc.Outcome{Err: errLeftLane})
 			return

@@ -120,6 +120,7 @@ type keyQueue struct {
 	keys   []queueKey // several after queues have merged
 	opened uint64     // the number of its first call
 	calls  []*queuedCall
+	delay  queueDelay
 	// last holds the writes of the latest proposed batch. A call that uses one of those entries joins
 	// this queue too.
 	last *writeOverlay
@@ -145,6 +146,7 @@ func byNumber(a, b *queuedCall) int { return cmp.Compare(a.number, b.number) }
 func (kq *keyQueue) join(q *queuedCall) {
 	q.trace.Enqueue()
 	q.queue = kq
+	kq.delay.joined++
 	n := len(kq.calls)
 	if n > 0 && kq.calls[n-1].number > q.number {
 		n, _ = slices.BinarySearchFunc(kq.calls, q, byNumber)
@@ -231,5 +233,6 @@ func (kq *keyQueue) current() *keyQueue {
 func (kq *keyQueue) absorb(other *keyQueue) {
 	kq.calls = append(kq.calls, other.calls...)
 	slices.SortFunc(kq.calls, byNumber)
+	kq.delay.joined += len(other.calls)
 	other.calls, other.mergedInto = nil, kq
 }
