@@ -39,7 +39,7 @@ func available(container memlimit.Provider, machine uint64, log *slog.Logger) in
 func Tune(ctx context.Context, bytes, offHeap int64) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(mostPercent)
-		go adjustGC(ctx)
+		go adjustGC(ctx, bytes)
 	}
 	if limit(bytes, offHeap); bytes > 0 && offHeap > 0 {
 		go trimAllocator(ctx)

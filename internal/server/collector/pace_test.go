@@ -16,6 +16,25 @@ func TestGrowthFollowsPointers(t *testing.T) {
 	}
 }
 
+func TestASmallHeapGrowsFurtherUnderLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		live, allocated uint64
+		limit           int64
+		want            int
+	}{
+		"little load":   {64 << 20, 1 << 20, 0, 0},
+		"no limit":      {64 << 20, 50 << 20, 0, 200},
+		"a large limit": {64 << 20, 50 << 20, 16 << 30, 200},
+		"a small limit": {64 << 20, 50 << 20, 128 << 20, 25},
+		"an empty heap": {0, 50 << 20, 0, 400},
+		"a large heap":  {16 << 30, 1 << 30, 0, 0},
+	} {
+		if got := busyGrowth(c.live, c.allocated, c.limit); got != c.want {
+			t.Errorf("%s: %d%%, want %d%%", name, got, c.want)
+		}
+	}
+}
+
 func TestMemoryIsHandedBackOnceAfterALoad(t *testing.T) {
 	var l loadTracker
 	var allocated uint64
