@@ -33,9 +33,9 @@ func build(t *testing.T) string {
 	dir, root := t.TempDir(), must(filepath.Abs(".."))
 	readme := string(must(os.ReadFile(filepath.Join(root, "README.md"))))
 	files := map[string]string{
-		"go.mod": "module shop\n\ngo 1.26.0\n",
+		"go.mod": "module shop\n\ngo 1.27.0\n",
 		// Unlike a replace directive, a workspace uses what has been compiled already.
-		"go.work": fmt.Sprintf("go 1.26.0\n\nuse .\nuse %q\n", root),
+		"go.work": fmt.Sprintf("go 1.27.0\n\nuse .\nuse %q\n", root),
 	}
 	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(readme, -1) {
 		if strings.Contains(block[1], "member.Main(") {

@@ -1,12 +1,12 @@
 module github.com/spacegrid/spacegrid/tools/dist
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 
 require (
 	github.com/google/go-containerregistry v0.22.1
-	golang.org/x/crypto/x509roots/fallback v0.0.0-20261202032733-168022f7de66
+	golang.org/x/crypto/x509roots/fallback v0.0.0-20261222204925-9fdfd382df7f
 )
 
 require (

@@ -1,6 +1,6 @@
 module github.com/spacegrid/spacegrid/bench/failover/olricd
 
-go 1.26.0
+go 1.27.0
 
 require github.com/olric-data/olric v0.7.0
 

@@ -47,7 +47,7 @@ func newClone(t *testing.T, table ...suite.Suite) clone {
 	programtest.Need(t, "git")
 	c := clone{t, t.TempDir(), table}
 	c.write(".gitignore", "/bin/\n")
-	c.write("go.mod", "module example.test/m\n\ngo 1.26\n")
+	c.write("go.mod", "module example.test/m\n\ngo 1.27\n")
 	c.sh("git init -q && mkdir bin")
 	c.commit()
 	return c

@@ -18,7 +18,7 @@ const (
 )
 
 // ErrMissing means that there is no go command.
-var ErrMissing = errors.New("an application is built with Go 1.26 or later, and there is no go command in PATH: install it from https://go.dev/dl")
+var ErrMissing = errors.New("an application is built with Go 1.27 or later, and there is no go command in PATH: install it from https://go.dev/dl")
 
 // Check returns [ErrMissing] or nil.
 func Check() error {

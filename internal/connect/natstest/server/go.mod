@@ -1,7 +1,7 @@
 // Pins the nats-server that tests build and run, apart from the dependencies of the product.
 module github.com/spacegrid/spacegrid/internal/connect/natstest/server
 
-go 1.26.0
+go 1.27.0
 
 tool github.com/nats-io/nats-server/v2
 

@@ -9,7 +9,7 @@ import (
 
 // module has one package for each way in which a test can depend on a file.
 var module = map[string]string{
-	"go.mod":                    "module example.test/m\n\ngo 1.26\n",
+	"go.mod":                    "module example.test/m\n\ngo 1.27\n",
 	"core/core.go":              "package core\nimport _ \"embed\"\n//go:embed assets/*.txt\nvar text string",
 	"core/assets/a.txt":         "",
 	"core/core_test.go":         "package core",
