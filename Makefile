@@ -188,12 +188,12 @@ ci: ## do everything CI does, and say how long each step took
 clean: ## remove the built programs
 	rm -rf bin
 
-kafka-jars: bin/kafka ## fetch Kafka for the tests of internal/connect/kafka (needs Java 17 and Maven)
+kafka-jars: bin/kafka ## fetch Kafka for the tests of internal/connect/kafka (needs Java 25 and Maven 3.10)
 
 # Maven's own settings choose the repository and the cache.
 bin/kafka: internal/connect/kafka/testdata/pom.xml
 	rm -rf $@ $@.new
-	mvn --batch-mode --quiet --file $< dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$@.new"
+	mvn --batch-mode --quiet --file $< validate dependency:copy-dependencies -DoutputDirectory="$(CURDIR)/$@.new"
 	mv $@.new $@
 
 BROWSER := internal/proof/chaos/drills/browser
