@@ -176,7 +176,7 @@ def redis_py_sentinel(url, mode=None, *bounds):
     master = sentinel.master_for("mymaster")
     if not mode:
         assert master.set("py-sentinel", "value")
-        assert len(sentinel.discover_slaves("mymaster")) == 2
+        assert sentinel.discover_slaves("mymaster") == []  # so slave_for reads from the master
         assert sentinel.slave_for("mymaster").get("py-sentinel") == b"value"
         return
     for n in range(*map(int, bounds)):
