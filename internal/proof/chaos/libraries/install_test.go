@@ -36,7 +36,7 @@ var (
 	golang = &language{"go", []string{"go.mod", "go.sum", "driver.go"}, `GOWORK=off go build -buildvcs=false -o driver .`, `exec ./driver`}
 	java   = &language{
 		"java", []string{"pom.xml", "Driver.java"},
-		`mvn --batch-mode --quiet dependency:copy-dependencies -DoutputDirectory=jars && javac -proc:none -cp 'jars/*' Driver.java`,
+		`mvn --batch-mode --quiet validate dependency:copy-dependencies -DoutputDirectory=jars && javac -proc:none -cp 'jars/*' Driver.java`,
 		`exec java -XX:TieredStopAtLevel=1 -cp '.:jars/*' Driver`,
 	}
 )

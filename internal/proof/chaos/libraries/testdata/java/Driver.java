@@ -1,9 +1,4 @@
-import java.time.Duration;
-import java.util.List;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.TimeUnit;
+import module java.base;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
 import org.redisson.api.RateType;
