@@ -26,7 +26,7 @@ const (
 // buyers calls the sale, and records what it has acknowledged.
 type buyers struct {
 	g    *grid.Grid
-	item int32
+	item int64
 
 	arrived, holds, soldOut, timeouts atomic.Int64
 	// promised has the status that each acknowledged hold must reach, by the order's number. It is empty if the buyer

@@ -39,9 +39,9 @@ const (
 )
 
 type stock struct {
-	ID        int32           `grid:"id,key"`
-	Partner   int32           `grid:"partner_id"`
-	Product   int32           `grid:"product_id"`
+	ID        int64           `grid:"id,key"`
+	Partner   int64           `grid:"partner_id"`
+	Product   int64           `grid:"product_id"`
 	SKU       string          `grid:"partner_sku"`
 	Currency  string          `grid:"price_currency"`
 	Price     decimal.Decimal `grid:"price"`
@@ -53,7 +53,7 @@ type stock struct {
 
 // order and line have the columns that the sale sets, and those that have no default in the database.
 type order struct {
-	ID             int32           `grid:"id,key,auto"`
+	ID             int64           `grid:"id,key,auto"`
 	Number         string          `grid:"number"`
 	Status         string          `grid:"status"`
 	Currency       string          `grid:"currency"`
@@ -69,11 +69,11 @@ type order struct {
 }
 
 type line struct {
-	ID          int32           `grid:"id,key,auto"`
-	Order       int32           `grid:"order_id"`
-	Stock       int32           `grid:"stockrecord_id"`
-	Partner     int32           `grid:"partner_id"`
-	Product     int32           `grid:"product_id"`
+	ID          int64           `grid:"id,key,auto"`
+	Order       int64           `grid:"order_id"`
+	Stock       int64           `grid:"stockrecord_id"`
+	Partner     int64           `grid:"partner_id"`
+	Product     int64           `grid:"product_id"`
 	PartnerName string          `grid:"partner_name"`
 	SKU         string          `grid:"partner_sku"`
 	Reference   string          `grid:"partner_line_reference"`
@@ -91,13 +91,13 @@ type line struct {
 
 // purchase is the request of every method. A hold returns it with the order's id.
 type purchase struct {
-	Item   int32  `grid:"item,routing"`
+	Item   int64  `grid:"item,routing"`
 	Number string `grid:"number"`
-	Order  int32  `grid:"order"`
+	Order  int64  `grid:"order"`
 }
 
 type payment struct {
-	Order  int32  `grid:"order,key"`
+	Order  int64  `grid:"order,key"`
 	Number string `grid:"number"`
 }
 

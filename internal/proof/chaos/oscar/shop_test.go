@@ -26,7 +26,7 @@ type shop struct {
 	requests io.Writer
 	answers  *bufio.Scanner
 
-	item       int32
+	item       int64
 	attempts   int
 	sold       []string // the numbers of its orders
 	deliveries int
@@ -35,12 +35,14 @@ type shop struct {
 
 // startShop installs Oscar, and returns once that has migrated the database and created an item.
 func startShop(t *testing.T, dsn string) *shop {
-	ctx, python := t.Context(), filepath.Join(environment, "bin", "python")
+	ctx := t.Context()
+	python, err := filepath.Abs(filepath.Join(environment, "bin", "python")) // Python warns of ".." in its path
+	labtest.Must(t, err)
 	if _, err := os.Stat(python); err != nil {
 		_, err = labtest.Run(ctx, programtest.Find(t, "python3"), "-m", "venv", environment)
 		labtest.Must(t, err)
 	}
-	_, err := labtest.Run(ctx, python, "-m", "pip", "install", "--quiet", "--no-deps", "--requirement", "testdata/requirements.txt")
+	_, err = labtest.Run(ctx, python, "-m", "pip", "install", "--quiet", "--no-deps", "--requirement", "testdata/requirements.txt")
 	labtest.Must(t, err)
 
 	cmd := exec.CommandContext(ctx, python, "testdata/shop.py")
@@ -54,9 +56,8 @@ func startShop(t *testing.T, dsn string) *shop {
 
 	s := &shop{requests: requests, answers: bufio.NewScanner(answers)}
 	s.answers.Scan()
-	item, err := strconv.ParseInt(s.answers.Text(), 10, 32)
+	s.item, err = strconv.ParseInt(s.answers.Text(), 10, 64)
 	labtest.Must(t, err)
-	s.item = int32(item)
 	return s
 }
 
