@@ -227,10 +227,11 @@ func security() []Suite {
 			Kind: Long, Needs: []Need{python, node, java, maven, chromium}, Cores: OneCore, Usual: 2 * minute, Builds: binary,
 			steps: fixed(
 				step("",
-					sh(`[ -d bin/clients/python ] || python3 -m pip install --quiet --target "$PWD/bin/clients/python" redis==6.4.0`),
-					sh(`[ -d bin/clients/node_modules ] || npm install --silent --prefix "$PWD/bin/clients" ioredis@5.6.1`),
-					sh(`[ -d bin/clients/java ] || mvn --quiet --batch-mode -f internal/proof/chaos/closed/testdata/pom.xml `+
-						`dependency:copy-dependencies -DoutputDirectory="$PWD/bin/clients/java"`),
+					sh(`rm -rf bin/clients`), // it may have other versions
+					sh(`python3 -m pip install --quiet --target "$PWD/bin/clients/python" redis==8.2.1`),
+					sh(`npm install --silent --prefix "$PWD/bin/clients" ioredis@6.2.0`),
+					sh(`mvn --quiet --batch-mode -f internal/proof/chaos/closed/testdata/pom.xml `+
+						`validate dependency:copy-dependencies -DoutputDirectory="$PWD/bin/clients/java"`),
 				),
 				counted(closed("Clients", `-clients "$PWD/bin/clients"`)),
 			),
