@@ -21,7 +21,7 @@ export function watch(members, space, options = {}) {
   const { credit = CREDIT, timeout = TIMEOUT_MS, parse = parseExactly, WebSocket = globalThis.WebSocket } = options;
   if (urls.length === 0) throw new TypeError('spacegrid: give the address of at least one member');
   if (!Number.isInteger(credit) || credit < 1 || !(timeout > 0)) throw new RangeError('spacegrid: credit is an integer from 1 up, and timeout is above 0');
-  if (!WebSocket) throw new TypeError('spacegrid: there is no WebSocket: use Node 22 or later, or pass the option WebSocket');
+  if (!WebSocket) throw new TypeError('spacegrid: there is no WebSocket: use Node 26 or later, or pass the option WebSocket');
   return new Watch(urls, space, { ...options, credit, timeout, parse, WebSocket });
 }
 

@@ -82,7 +82,7 @@ func (m *machine) checkLivePage(t *testing.T, install, line string) {
 		get http://127.0.0.1:8080/ | grep 'Green tea'
 		get http://127.0.0.1:8080/live/spacegrid.js >../spacegrid.mjs
 		shipped() {
-			timeout 60 node --experimental-websocket --input-type=module -e "
+			timeout 60 node --input-type=module -e "
 				import { mirror, watch } from '../spacegrid.mjs';
 				for await (const orders of mirror(watch('http://127.0.0.1:8080/live', 'orders'))) {
 					if ([...orders.values()].some((o) => o.status === 'shipped' && o.total === '4.95')) process.exit(0);

@@ -37,5 +37,5 @@ func (m *machine) checkJavaScript(t *testing.T) {
 		spacegrid user add ann read:default --admin secured >token
 		spacegrid space create seats --addr 127.0.0.1:7402
 		export PIDS MEMBERS SECURED=https://127.0.0.1:7405 NODE_EXTRA_CA_CERTS=secured/certs/ca.crt
-		node --experimental-websocket watch.test.mjs`, base))
+		node watch.test.mjs`, base))
 }

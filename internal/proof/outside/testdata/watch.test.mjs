@@ -59,7 +59,7 @@ check('members serve the module that npm installs', async () => {
 check('the counter of the manual counts', async (t) => {
   await put('seats', 'A1', { row: 1 });
   await put('seats', 'A2', { row: 1 });
-  const counter = spawn(process.execPath, ['--experimental-websocket', '--no-warnings', 'counter.mjs'], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const counter = spawn(process.execPath, ['counter.mjs'], { stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => counter.kill());
   const lines = createInterface(counter.stdout)[Symbol.asyncIterator]();
   for (let line; line !== '2 seats left';) assert.ok(line = (await lines.next()).value, 'the counter has ended');
