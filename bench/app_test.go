@@ -62,7 +62,7 @@ func TestAppRefusesSettings(t *testing.T) {
 
 // The grid is compared with each peer of its workload and with its own baseline, within each turn.
 func TestAppRatios(t *testing.T) {
-	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-3"}, Members: []int{3}}
+	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-3"}, Members: []int{3}, Workers: []int{0}}
 	cells := cfg.cells()
 	for i, rates := range [][]float64{{100, 300, 200}, {1000, 1000, 400}, {400, 400, 400}, {}} {
 		for _, rate := range rates {
@@ -98,7 +98,7 @@ func TestAppRatios(t *testing.T) {
 
 // Each size of grid is compared with the first, and with its own baseline. The plot has a line for each workload.
 func TestAppSizes(t *testing.T) {
-	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-1"}, Members: []int{3, 6}}
+	cfg := AppConfig{Workloads: []string{"hold", "hold-no-search"}, Sides: []string{thisBuild, "function-1"}, Members: []int{3, 6}, Workers: []int{0}}
 	cells := cfg.cells()
 	for i, busiest := range []float64{100, 50, 10, 80, 100, 10} {
 		cells[i].runs = []AppRun{{Requests: 1, PerSecond: 1, Processes: []ProcessCost{{Role: roleLeader, CPU: busiest}, {Role: roleDatabase, CPU: 1}}}}
