@@ -57,8 +57,8 @@ type Config struct {
 	// has full access.
 	Security *Security
 
-	// Partitions is the number of partitions, fixed when the grid is formed. The default is 64, or 256 if
-	// nine times Copies members form it. If Groups is set, nine members get 256.
+	// Partitions is the number of partitions, fixed when the grid is formed. The default is 64 if up
+	// to eight members form it, or without Groups up to eight whole sets of Copies members. Otherwise it is 256.
 	Partitions int
 	// Copies is the replication factor, limited by the number of members; default 3.
 	Copies int

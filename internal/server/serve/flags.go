@@ -73,7 +73,7 @@ func (f *Flags) Register(c *cobra.Command) {
 	p.IntVar(&f.Config.Expect, "expect", 1, "number of members that form the initial cluster")
 	p.StringVar(&f.Config.Cluster, "cluster", "", "cluster name, which keeps separate clusters from merging")
 	p.StringVar(&f.Config.Zone, "zone", "", "failure domain: members in one zone may fail together")
-	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 256 if nine times --copies members form it, or nine with --groups (default 64)")
+	p.IntVar(&f.Config.Partitions, "partitions", 0, "number of partitions in a new cluster, which cannot be changed later; 64 if up to eight members form it, or under the policy memory up to eight sets of --copies members (default 256)")
 	p.IntVar(&f.Config.Copies, "copies", 0, "replicas per partition in a new cluster (default 3)")
 	f.groups = groupsFlag{groups: &f.Config.Groups}
 	p.Var(&f.groups, "groups", "raft groups of a new cluster: an `int` that stays fixed, or memory, fewest, prefer-one or auto, as for scale set (default: memory)")
