@@ -19,6 +19,7 @@ import (
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/demo"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/harness/trial"
 	"github.com/spacegrid/spacegrid/cmd/spacegrid/internal/transfer"
+	"github.com/spacegrid/spacegrid/internal/server/serve"
 )
 
 func main() {
@@ -93,5 +94,6 @@ Try it:
 	cli.ExplainArgs(root)
 	groupCommands(root)
 	addHelpAll(root)
+	serve.ShortenSwitches(root)
 	return root
 }

@@ -84,6 +84,7 @@ func (p *Program) Command() *cobra.Command {
 	c.Flags().AddGoFlagSet(flag.CommandLine)
 	c.Flags().AddFlagSet(ours.Flags())
 	c.Flags().AddFlagSet(actions)
+	ShortenSwitches(c)
 	return c
 }
 
