@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/shopspring/decimal"
 
 	"github.com/spacegrid/spacegrid/grid"

@@ -245,7 +245,7 @@ func TestMatchedAndUnmatched(t *testing.T) {
 	var got []string
 	for len(got) < 5 {
 		for _, e := range s.want("events").Events {
-			got = append(got, fmt.Sprintf("%s %s %s before %s", e.Op, e.Key, e.Value, e.Before))
+			got = append(got, fmt.Sprintf("%s %s %s before %s", e.Op, e.Key, string(e.Value), string(e.Before)))
 		}
 	}
 	want := []string{

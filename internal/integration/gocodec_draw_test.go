@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	stduuid "uuid"
 
 	"github.com/google/uuid"
 	"github.com/shopspring/decimal"
@@ -96,7 +97,7 @@ var (
 	}
 	allLeaves = append([]any{
 		float32(0), day{}, hiddenCents{}, jsonCents{}, textCents{}, packedCents{}, encodedCents{}, big.Int{}, netip.Addr{},
-		uuid.NullUUID{}, decimal.NullDecimal{}, map[uuid.UUID]int(nil),
+		uuid.NullUUID{}, decimal.NullDecimal{}, map[uuid.UUID]int(nil), stduuid.UUID{},
 	}, releasedLeaves...)
 )
 

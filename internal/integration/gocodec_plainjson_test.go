@@ -46,13 +46,13 @@ func throughJavaScript(text []byte) ([]byte, error) {
 // Each kind of value has the plain form that the manual gives, and is read from that and from its other forms.
 func TestPlainJSON(t *testing.T) {
 	for in, want := range map[string]string{
-		`"at":"2027-03-01T10:00:00.250+01:00"`:            `"at":"2027-03-01T09:00:00.25Z"`,
-		`"at":{"$time":"2027-03-01T09:00:00Z"}`:           `"at":"2027-03-01T09:00:00Z"`,
-		`"day":"2027-03-01"`:                              "",
-		`"price":1234567890.1234567891`:                   `"price":"1234567890.1234567891"`,
-		`"binary":["0.1",123456789012345678901234567890]`: `"binary":["0.1","123456789012345678901234567890"]`,
-		`"id":"6ba7b810-9dad-11d1-80b4-00c04fd430c8"`:     "",
-		`"raw":"AP8="`: "",
+		`"at":"2027-03-01T10:00:00.250+01:00"`:                           `"at":"2027-03-01T09:00:00.25Z"`,
+		`"at":{"$time":"2027-03-01T09:00:00Z"}`:                          `"at":"2027-03-01T09:00:00Z"`,
+		`"day":"2027-03-01"`:                                             "",
+		`"price":1234567890.1234567891`:                                  `"price":"1234567890.1234567891"`,
+		`"binary":["0.1",123456789012345678901234567890]`:                `"binary":["0.1","123456789012345678901234567890"]`,
+		`"id":"6ba7b810-9dad-11d1-80b4-00c04fd430c8"`:                    "",
+		`"raw":"AP8="`:                                                   "",
 		`"ints":[9007199254740991,9007199254740992,"-9007199254740993"]`: `"ints":[9007199254740991,"9007199254740992","-9007199254740993"]`,
 		`"floats":[0.1,"-Infinity"]`:                                     "",
 		`"names":{"7":"größe \"x\""}`:                                    "",
@@ -114,7 +114,7 @@ func checkComesBack(t *rapid.T, in reflect.Value) {
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
-	if bytes.Contains(text, []byte(`\ufffd`)) || bytes.Contains(text, []byte(`"$bytes":`)) {
+	if bytes.Contains(text, []byte("\ufffd")) || bytes.Contains(text, []byte(`"$bytes":`)) {
 		return // a string that is not UTF-8, or a map with a reserved name
 	}
 	out := reflect.New(in.Type())

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+	stduuid "uuid"
 
 	"github.com/google/uuid"
 	"github.com/shopspring/decimal"
@@ -95,6 +96,28 @@ func TestChangedColumnsKeepTheirForm(t *testing.T) {
 	s.wantInTable("SELECT concat_ws(' ', born, ref, maybe, doc, raw) FROM people", `2024-03-01 ffffffff-ffff-ffff-ffff-ffffffffffff n {"a": null, "b": 2} {"y": 1}`)
 	_, entry := s.http("GET", "people/entries/1", "")
 	s.mentions(entry, `"born":"2024-03-01"`)
+}
+
+// The standard library's UUID, which has no binary form, is drawn, stored, found and read like any other.
+func TestStandardUUIDs(t *testing.T) {
+	t.Parallel()
+	type ticket struct {
+		ID    stduuid.UUID `grid:"id,key,auto"`
+		Buyer stduuid.UUID `grid:"buyer"`
+	}
+	s := newShop(t, `CREATE TABLE tickets (id uuid PRIMARY KEY, buyer uuid)`)
+	s.read("{table: tickets, owner: grid}")
+	tickets, in := spaceOf[ticket](s, "tickets"), ticket{Buyer: stduuid.NewV7()}
+	_, err := tickets.Insert(s.bounded(), &in)
+	s.must(err)
+
+	s.wantInTable("SELECT concat_ws(' ', id, buyer) FROM tickets", in.ID.String()+" "+in.Buyer.String())
+	if out, err := tickets.Read(s.bounded(), in.ID); out != in || in.ID == stduuid.Nil() || err != nil {
+		t.Errorf("%v is read as %v, %v", in, out, err)
+	}
+	if n, err := tickets.Count(s.bounded(), grid.Where("buyer = ?", in.Buyer)); n != 1 || err != nil {
+		t.Errorf("a filter counts %d, %v", n, err)
+	}
 }
 
 // With the tag option date, new values, mutations and filters are dates too, whatever the zone of a time.

@@ -24,7 +24,7 @@ func TestJSON(t *testing.T) {
 		`{"links":[{"spanId":"0B"}]}`:                          &tracepb.Span{Links: []*tracepb.Span_Link{{SpanId: []byte{11}}}},
 		`{"endTimeUnixNano":"7","flags":1,"kind":2}`:           &tracepb.Span{EndTimeUnixNano: 7, Flags: 1, Kind: tracepb.Span_SPAN_KIND_SERVER},
 
-		`{"name":"\ufffd"}`:           &tracepb.Span{Name: "\xff"},
+		"{\"name\":\"\ufffd\"}":       &tracepb.Span{Name: "\xff"},
 		`{"boolValue":false}`:         &commonpb.AnyValue{Value: &commonpb.AnyValue_BoolValue{}},
 		`{"intValue":"0"}`:            &commonpb.AnyValue{Value: &commonpb.AnyValue_IntValue{}},
 		`{"bytesValue":"/w=="}`:       &commonpb.AnyValue{Value: &commonpb.AnyValue_BytesValue{BytesValue: []byte{255}}},

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	generatorVersion  = "7.25.0"
-	typescriptVersion = "5.9.3"
+	generatorVersion  = "7.27.0"
+	typescriptVersion = "7.1.2"
 )
 
 var generate = flag.Bool("openapi.generate", false, "install OpenAPI Generator and TypeScript, and compile generated clients")
@@ -42,7 +42,7 @@ func TestGeneratedClientsCompile(t *testing.T) {
 	t.Run("typescript-fetch", func(t *testing.T) {
 		run(t, "java", "-jar", generator, "generate", "-i", document, "-g", "typescript-fetch", "-o", "ts")
 		run(t, "npm", "install", "--prefix", ".", "--no-audit", "--no-fund", "--ignore-scripts", "typescript@"+typescriptVersion)
-		run(t, "node", "node_modules/typescript/bin/tsc", "--noEmit", "--target", "es2020", "--lib", "es2020,dom", "--moduleResolution", "node", "ts/index.ts")
+		run(t, "node", "node_modules/typescript/bin/tsc", "--noEmit", "--target", "es2020", "--lib", "es2020,dom", "--module", "preserve", "ts/index.ts")
 	})
 	t.Run("java native", func(t *testing.T) {
 		run(t, "java", "-jar", generator, "generate", "-i", document, "-g", "java", "--library", "native", "-o", "java")
