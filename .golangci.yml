@@ -140,7 +140,9 @@ linters:
         - fieldalignment # fields stand in the order of their meaning
         - shadow # err in an inner scope is usual Go
     modernize:
-      disable: [slicesclip] # x[:n:n] says what happens to the capacity
+      disable:
+        - slicesclip # x[:n:n] says what happens to the capacity
+        - embedlit # a literal may name an embedded type, where that says what its fields are for
     nolintlint:
       allow-unused: true # unparam and gosec find in one run what they miss in the next
       require-explanation: true
@@ -209,6 +211,9 @@ linters:
       - path: ^grid/internal/replica/
         linters: [staticcheck]
         text: SA1019.*RPCHeader
+      # Logs and backups are stored as S2, which earlier releases must be able to read.
+      - linters: [staticcheck]
+        text: 'SA1019: .*compress/s2\.'
       # Released names of the engine carry this sentence to keep them out of the
       # users' documentation. The module itself goes on using them.
       - linters: [staticcheck]

@@ -353,8 +353,8 @@ func (x *trip) readEach(want cargo) {
 	ctx := x.t.Context()
 	byHTTP, byRESP, sayable := cargo{}, cargo{}, cargo{}
 	scanned := map[string]bool{}
-	for scan := x.redis.Scan(ctx, 0, "", 50).Iterator(); scan.Next(ctx); {
-		scanned[scan.Val()] = true
+	for key := range x.redis.Scan(ctx, 0, "", 50).Iterator().Vals(ctx) {
+		scanned[key] = true
 	}
 	for key, p := range want {
 		if !scanned[key] && (p.kind == grid.Bytes || p.text() != "{}") { // Redis has no empty hashes

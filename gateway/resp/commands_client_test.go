@@ -67,8 +67,8 @@ func useClient(t *testing.T, c *redis.Client) {
 	}
 	seen := map[string]int{}
 	it := c.Scan(ctx, 0, "p*", 17).Iterator()
-	for it.Next(ctx) {
-		seen[it.Val()]++
+	for key := range it.Vals(ctx) {
+		seen[key]++
 	}
 	check(it.Err())
 	if len(seen) != 200 {

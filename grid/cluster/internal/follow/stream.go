@@ -311,9 +311,10 @@ func (s *followStream) changes(pl *followCursor, changes []space.Change, p *grou
 		changes[i].Extra = order.WithoutNote(changes[i].Extra) // it may have a request, which is not the subscriber's to read
 	}
 	it := rpc.FollowItem{Kind: rpc.FollowChanges, Partition: pl.id, Position: pl.at, Changes: changes}
-	if n := len(changes); n > 0 {
-		if wall := p.EpochInfo().ZeroAt(changes[n-1].Seq); wall != 0 {
-			it.Wall = wall + int64(changes[n-1].At)
+	if len(changes) > 0 {
+		last := &changes[len(changes)-1]
+		if wall := p.EpochInfo().ZeroAt(last.Seq); wall != 0 {
+			it.Wall = wall + int64(last.At)
 		}
 	}
 	return s.send(it)
