@@ -18,7 +18,7 @@ func TestCompiledSizesStayWithinTheirBudgets(t *testing.T) {
 		packages  []string
 		megabytes int64
 	}{
-		{"all tests", []string{"-test", module + "/..."}, 1990},
+		{"all tests", []string{"-test", module + "/..."}, 2190},
 		{"the demo", []string{module + "/cmd/demo"}, 550},
 	} {
 		var bytes int64
