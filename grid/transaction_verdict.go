@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spacegrid/spacegrid/grid/internal/constraint"
 	"github.com/spacegrid/spacegrid/grid/internal/judge"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/txqueue"
@@ -115,6 +116,8 @@ func (tx *Tx) requireVerdict() error {
 
 // verdictNeeded returns nil if the grid knows that the database will accept the writes.
 func (tx *Tx) verdictNeeded() (v *txVerdict, _ error) {
+	var few [4]constraint.Change
+	changes := few[:0]
 	for _, x := range tx.order {
 		if !x.table || !x.written && !x.acks() || x.def.Source.ReadOnly || !tx.asksVerdict && private.Space.Waits(&x.def.Source).IsZero() {
 			continue
@@ -134,6 +137,14 @@ func (tx *Tx) verdictNeeded() (v *txVerdict, _ error) {
 		}
 		if waits && w.After == nil {
 			v.cascades = true
+		}
+		changes = append(changes, constraint.Change{Def: x.def, Key: x.entry.Key, Before: w.Before, After: w.After})
+	}
+
+	// A transaction that waits already has its swaps decided with its other writes.
+	if v == nil {
+		if def, name := constraint.Swapped(changes); def != nil {
+			v = &txVerdict{reader: &def.Source, cause: def, constraint: name}
 		}
 	}
 	return v, nil

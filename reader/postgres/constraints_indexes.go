@@ -55,6 +55,7 @@ func (t *constrainedTable) unique(x *pgtable.IndexFacts) source.Constraint {
 		}), "one of its values can be spelled as several keys"))
 	default:
 		c.Unchecked = cmp.Or(t.beforeInsert, t.addUniqueRule(&c, x))
+		c.RowByRow = x.Immediate && !t.isKey(x)
 	}
 	if t.isKey(x) && t.checked { // no update changes a key
 		c.On = source.Inserts

@@ -250,10 +250,10 @@ func (r *round) settle(g group) error {
 
 // writeAround writes a group by way of spare values, for constraints that are checked row by row.
 func (r *round) writeAround(g group, items []item) (err error) {
-	for _, null := range []bool{true, false} {
+	for _, how := range spareStrategies {
 		err = r.within(func() error {
 			for _, t := range r.outcomes(g) {
-				if err := t.vacate(r.session, null); err != nil {
+				if err := t.vacate(r.session, how); err != nil {
 					return err
 				}
 			}

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -91,61 +90,4 @@ func (t *outcome) holders(index pgtable.UniqueIndex) string {
 		LATERAL (SELECT %[3]s FROM (SELECT w.*) x WHERE %[4]s) want,
 		LATERAL (SELECT %[5]s FROM %[1]s t WHERE %[4]s AND %[6]s) holder`,
 		t.table.quoted(), t.sameKey("there"), strings.Join(terms, ", "), index.Where, t.keySelection(), strings.Join(equal, " AND "))
-}
-
-// vacate has the rows give up the unique values that they are about to change, for spare ones, or
-// with null for NULL where that is allowed. The rows are not deleted instead, which would take
-// their further columns with them and whatever cascades. For the same reason a column that foreign
-// keys refer to is left alone.
-func (t *outcome) vacate(s *session, null bool) error {
-	unique, err := pgtable.ReadUniqueColumns(s.ctx, s.tx, t.oid)
-	if err != nil {
-		return err
-	}
-	var set, changes []string
-	for _, u := range unique {
-		i := slices.IndexFunc(t.columns, func(c layoutColumn) bool { return c.name == u.Name })
-		if i < 0 || t.isKey(i) || t.existing != nil && t.columns[i].catalog.AlwaysIdentity {
-			continue
-		}
-		spare := "NULL"
-		if u.NotNull || !null {
-			if spare = t.spare(&t.columns[i]); spare == "" || u.Refers {
-				continue
-			}
-		}
-		name := quote(u.Name)
-		differs := fmt.Sprintf("%s AND t.%s IS DISTINCT FROM w.%[2]s", t.sets(i), name)
-		set = append(set, fmt.Sprintf("%s = CASE WHEN %s THEN (%s)::%s ELSE t.%[1]s END", name, differs, spare, u.Type))
-		changes = append(changes, differs)
-	}
-	if len(set) == 0 {
-		return nil
-	}
-	return runArrays(s, t.wanted()+fmt.Sprintf("UPDATE %s t SET %s FROM grid_wanted w WHERE %s AND (%s)",
-		t.table.quoted(), strings.Join(set, ", "), t.sameKey("t"), strings.Join(changes, " OR ")), t.rows)
-}
-
-// spare returns an expression for a value that no row has or wants in a column, "" if its type has
-// none. It stays close to the real ones, so that the usual checks let it pass.
-func (t *outcome) spare(c *layoutColumn) string {
-	const random = "gen_random_uuid()"
-	above := fmt.Sprintf("greatest((SELECT max(%s) FROM %s), (SELECT max(%[1]s) FROM grid_wanted)) + w.grid_row", quote(c.name), t.table.quoted())
-	switch c.typ.name {
-	case "smallint", "integer", "bigint", "numeric", "double precision":
-		return above
-	case "date":
-		return above + "::integer"
-	case "timestamp with time zone", "timestamp without time zone":
-		return above + " * interval '1 day'"
-	case "text", "character varying":
-		return "left(" + random + "::text, 8) || t." + quote(c.name)
-	case "uuid":
-		return random
-	case "bytea":
-		return "uuid_send(" + random + ")"
-	case "boolean":
-		return "false" // of a partial index that allows one row to be true
-	}
-	return ""
 }

@@ -66,6 +66,8 @@ func TestRowsExchangeUniqueValues(t *testing.T) {
 		{"integer", "UNIQUE NULLS NOT DISTINCT", "", "%d"},
 		{"integer", "UNIQUE REFERENCES seats", "", "%d"},
 		{"integer", "UNIQUE DEFERRABLE NOT NULL REFERENCES seats", "", "%d"},
+		{"bigint", "UNIQUE NOT NULL CHECK (v <= 15)", "", "1%d"},
+		{"integer", "UNIQUE NOT NULL CHECK (v BETWEEN 10 AND 50)", "", "%d0"},
 		{"numeric", "NOT NULL", "(tenant, v)", "%d.5"},
 		{"varchar(30)", "NOT NULL CHECK (v LIKE '%@%')", "(lower(v)) WHERE tenant > 0", "U%d@example.org"},
 		{"uuid", "UNIQUE NOT NULL", "", "01234567-89ab-cdef-0123-456789abcde%d"},

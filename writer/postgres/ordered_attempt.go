@@ -140,11 +140,11 @@ func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
 	if errors.Is(err, errNoRow) || (unexpectedRow(err) || ofOtherRows(err)) && len(steps) > 1 {
 		err = o.attempt(deletes, own, func() error { return o.runPostponing(steps) })
 	}
-	for _, null := range []bool{true, false} {
+	for _, how := range spareStrategies {
 		if !duplicate(err) || len(steps) == 1 {
 			break
 		}
-		if again := o.attempt(deletes, own, func() error { return o.runAround(steps, null) }); !refusal(again) {
+		if again := o.attempt(deletes, own, func() error { return o.runAround(steps, how) }); !refusal(again) {
 			return again
 		}
 	}
@@ -285,16 +285,16 @@ func (o *orderedSession) runTogether(steps []step) error {
 }
 
 // runAround has the rows give up their unique values first, for constraints that are checked row by row.
-func (o *orderedSession) runAround(steps []step, null bool) error {
-	if err := o.vacate(steps, null); err != nil {
+func (o *orderedSession) runAround(steps []step, how spareStrategy) error {
+	if err := o.vacate(steps, how); err != nil {
 		return err
 	}
 	return o.runPostponing(wholeRows(steps))
 }
 
-func (o *orderedSession) vacate(steps []step, null bool) error {
+func (o *orderedSession) vacate(steps []step, how spareStrategy) error {
 	for _, t := range (&round{session: o.session, known: o.known}).outcomes([]*bundle{bundleOf(steps)}) {
-		if err := t.vacate(o.session, null); err != nil {
+		if err := t.vacate(o.session, how); err != nil {
 			return err
 		}
 	}

@@ -29,12 +29,12 @@ func (o *orderedSession) solveDeferred(steps []step, own []*heldGroup, refused e
 	}
 	net := netRows(steps)
 	err := o.attempt(hasDelete(net), own, func() error { return o.runAtOnce(net) })
-	for _, null := range []bool{true, false} {
+	for _, how := range spareStrategies {
 		if !duplicate(err) {
 			break
 		}
 		again := o.attempt(hasDelete(net), own, func() error {
-			if err := o.vacate(net, null); err != nil {
+			if err := o.vacate(net, how); err != nil {
 				return err
 			}
 			return o.runAtOnce(wholeRows(net))

@@ -25,8 +25,6 @@ import (
 const (
 	// roomForMigrations is what the rules leave free in a definition.
 	roomForMigrations = 512
-	// anyConstraint names the one rule of a table whose definition has no room for all. Every write waits then.
-	anyConstraint = "*"
 	// fenceLease ends the fence entry of a reader that is gone. Otherwise it costs one transaction a conflict.
 	fenceLease = 24 * time.Hour
 )
@@ -39,14 +37,20 @@ func setWaits(def *space.Definition, table *source.Table, constraints *source.Ta
 	guardKey(def, table, list)
 	leftOut.markUniques(def, table, list) // afterwards, so that leases stay forbidden for the time when the rows are corrected
 	var rules []waitrule.Rule
+	fallback := waitrule.Rule{Name: waitrule.AnyName, Swaps: true} // for a definition that has no room for all rules
 	for i := range list {
-		if c := &list[i]; table.Wait && unchecked(c) && !slices.Contains(table.Accept, c.Name) {
-			rules = append(rules, waitrule.Rule{Name: c.Name, Fields: c.Fields, On: writesOf(c.On), NullPasses: c.NullPasses})
+		switch c := &list[i]; {
+		case !table.Wait, slices.Contains(table.Accept, c.Name):
+		case unchecked(c):
+			rules = append(rules, waitrule.Rule{Name: c.Name, Fields: c.Fields, On: writesOf(c.On), NullPasses: c.NullPasses, Swaps: c.RowByRow})
+			fallback.On = waitrule.AllWrites
+		case c.RowByRow:
+			rules = append(rules, waitrule.Rule{Name: c.Name, Swaps: true})
 		}
 	}
 	waits := waitrule.NewSet(rules)
 	if !waits.IsZero() && !hasRoom(def, waits, constraints.DefaultsBytes) {
-		waits = waitrule.NewSet([]waitrule.Rule{{Name: anyConstraint, On: waitrule.AllWrites}})
+		waits = waitrule.NewSet([]waitrule.Rule{fallback})
 	}
 	private.Space.SetWaits(&def.Source, waits)
 }

@@ -81,7 +81,7 @@ ORDER BY 1, 2, 5`
 SELECT root, indexrelid, relname::text, (SELECT amname::text FROM pg_am WHERE oid = relam), member <> root,
 	ARRAY(SELECT coalesce(attname::text, '') FROM unnest(indkey) WITH ORDINALITY k(n, at) LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = n ORDER BY at),
 	ARRAY(SELECT CASE n WHEN 0 THEN pg_get_indexdef(indexrelid, at::int, false) ELSE '' END FROM unnest(indkey) WITH ORDINALITY k(n, at) ORDER BY at),
-	indnkeyatts, indisunique, indisprimary, indisexclusion, indisvalid, coalesce((to_jsonb(i)->>'indnullsnotdistinct')::bool, false),
+	indnkeyatts, indisunique, indisprimary, indisexclusion, indisvalid, indimmediate, coalesce((to_jsonb(i)->>'indnullsnotdistinct')::bool, false),
 	NOT EXISTS (SELECT FROM pg_collation WHERE oid = ANY (indcollation) AND NOT collisdeterministic)
 		AND NOT EXISTS (SELECT FROM pg_opclass WHERE oid = ANY (indclass) AND opcnamespace <> 'pg_catalog'::regnamespace AND opcname <> 'citext_ops'),
 	ARRAY(SELECT opcname::text FROM unnest(indclass) WITH ORDINALITY k(class, at) JOIN pg_opclass ON oid = class ORDER BY at),
@@ -166,9 +166,11 @@ type IndexFacts struct {
 	Name, Method string
 	OfPartition  bool // only one partition or child has it
 	// Each part has a name in Parts or an expression in Expressions, and "" in the other. Those after the first Keys are only included.
-	Parts, Expressions                            []string
-	Keys                                          int16
-	Unique, Primary, Exclusion, Valid, NullsEqual bool
+	Parts, Expressions                []string
+	Keys                              int16
+	Unique, Primary, Exclusion, Valid bool
+	// Immediate says that its constraint is not deferrable.
+	Immediate, NullsEqual bool
 	// Plain says that its collations and operator classes have the usual equality of their types.
 	Plain     bool
 	Classes   []string // the operator class of each key

@@ -56,6 +56,9 @@ type Constraint struct {
 	On Writes
 	// NullPasses says that an insert or an update satisfies it if one of Fields is null then.
 	NullPasses bool
+	// RowByRow says that the database checks a unique Rule after each row. Rows can then exchange their values only by way
+	// of a spare one, which the table may not allow.
+	RowByRow bool
 	// Refinement is for Fit.
 	Refinement
 }

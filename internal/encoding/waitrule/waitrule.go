@@ -26,6 +26,7 @@ const (
 // A rule is encoded as a byte of flags, its name and its fields. No name of a database is empty or has a zero byte.
 const (
 	flagNullPasses = 1 << 3
+	flagSwaps      = 1 << 4
 	flagRule       = 1 << 6 // keeps the flags from being zero
 	nameSeparator  = "\x00"
 	ruleSeparator  = "\x00\x00"
@@ -34,6 +35,9 @@ const (
 // DigestBits is the size of a Set's digest.
 const DigestBits = 24
 
+// AnyName is the name of a rule that stands for all constraints of its table.
+const AnyName = "*"
+
 // Rule describes the writes that one constraint concerns.
 type Rule struct {
 	Name   string
@@ -41,6 +45,8 @@ type Rule struct {
 	On     Writes
 	// NullPasses says that an insert or an update does not wait if one of Fields is null afterwards.
 	NullPasses bool
+	// Swaps says that a transaction waits if its rows exchange values of the unique constraint of this name.
+	Swaps bool
 }
 
 // Set is the rules of one table. It is comparable and immutable, and its zero value has none.
@@ -56,6 +62,9 @@ func NewSet(rules []Rule) Set {
 		flags := flagRule | byte(r.On&AllWrites)
 		if r.NullPasses {
 			flags |= flagNullPasses
+		}
+		if r.Swaps {
+			flags |= flagSwaps
 		}
 		encoded[i] = strings.Join(append([]string{string(rune(flags)) + r.Name}, r.Fields...), nameSeparator)
 	}
@@ -107,6 +116,16 @@ func (s Set) Awaits(w *Write) (name string, waits bool) {
 		}
 	}
 	return "", false
+}
+
+// AwaitsSwap reports whether a transaction waits if its rows exchange values of a unique constraint.
+func (s Set) AwaitsSwap(constraint string) bool {
+	for r := range s.all() {
+		if r.flags&flagSwaps != 0 && (r.name == constraint || r.name == AnyName) {
+			return true
+		}
+	}
+	return false
 }
 
 // encodedRule is a rule that is read in place, since every write to its table goes through all of them.

@@ -33,8 +33,8 @@ const (
 var verdictsPerRound = flag.Int("oracle.round", 50, "after how many transactions with constraints the tables are compared")
 
 // For every constraint that the reader lists as checked, the grid accepts and refuses the same drawn transactions as PostgreSQL
-// does with all constraints deferred. Its error names one that is violated, and what it accepts reaches the tables.
-// It takes the first half of the seeds.
+// does with all constraints deferred. Its error names one that is violated, and what it accepts reaches the tables. It may
+// also refuse what the tables' own, immediate constraints refuse. It takes the first half of the seeds.
 func TestGridRefusesWhatPostgreSQLRefuses(t *testing.T) {
 	for lane := range uint64(2) {
 		groups := 1 + 2*int(lane)
@@ -239,8 +239,13 @@ func (r *trialRun) refusal(statement string) *pgconn.PgError {
 // send gives the grid and the reference one transaction.
 func (r *trialRun) send() {
 	t, refusal := r.draw(!r.c.chance(2))
-	r.sql("COMMIT") // which rolls back after a refusal
 	err := r.app.commit(t)
+	if refusal == nil && err != nil && strings.Contains(err.Error(), "the database refuses the transaction") {
+		r.sql("ROLLBACK")
+		r.wantRefusedByTables(t, err)
+		return
+	}
+	r.sql("COMMIT") // which rolls back after a refusal
 	violation, named := errors.AsType[*space.ConstraintError](err)
 	switch {
 	case err == nil && refusal == nil:
@@ -255,6 +260,18 @@ func (r *trialRun) send() {
 	default:
 		r.counts[violation.Kind.String()]++
 	}
+}
+
+// wantRefusedByTables checks a transaction that is valid with deferred constraints, and that the database has refused while the
+// grid waited. The real constraints must refuse its statements too.
+func (r *trialRun) wantRefusedByTables(t Transaction, err error) {
+	r.sql("BEGIN; SET LOCAL search_path = " + r.c.Name())
+	_, refusal := r.try(t)
+	r.sql("ROLLBACK")
+	if refusal == nil {
+		r.Fatalf("the database refuses what it accepts as statements: %s\n%v", t, err)
+	}
+	r.counts["only deferred"]++
 }
 
 // violates reports whether a transaction breaks a constraint. PostgreSQL names only the first that it finds, so this takes
