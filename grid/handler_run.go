@@ -13,6 +13,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
+	"github.com/spacegrid/spacegrid/internal/sys/lazycontext"
 )
 
 // Codes of the rejections that the grid issues on a handler's behalf.
@@ -110,14 +111,13 @@ func (h *hostedHandler) run(tx *Tx, abandon func(error)) (response []byte, err e
 	defer h.Slots.Release()
 	var limit *runTimer
 	if h.Timeout > 0 {
-		outer := tx.ctx
-		var cancel context.CancelCauseFunc
-		tx.ctx, cancel = context.WithCancelCause(outer)
+		outer, ctx := tx.ctx, lazycontext.New(tx.ctx)
+		tx.ctx = ctx
 		defer func() {
-			cancel(nil)
+			ctx.Cancel(nil)
 			tx.ctx = outer
 		}()
-		limit = h.startTimer(tx.handler.call, abandon, cancel)
+		limit = h.startTimer(tx.handler.call, abandon, ctx)
 	}
 	tx.beginCost(h.task)
 	tx.handler.measured = callroute.Run{} // without the read of the deduplication record

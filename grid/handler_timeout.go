@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
 	"github.com/spacegrid/spacegrid/internal/status/overview"
+	"github.com/spacegrid/spacegrid/internal/sys/lazycontext"
 )
 
 // runTimer abandons a run that exceeds its handler's timeout. Nearly all runs end in time, and their timers are reused.
@@ -18,18 +19,18 @@ type runTimer struct {
 
 	call    *cluster.Invocation
 	abandon func(error)
-	cancel  context.CancelCauseFunc // of the run's context
+	ctx     *lazycontext.Context // of the run
 }
 
-// startTimer begins to time a run. After the timeout it calls abandon and then cancel, on another goroutine.
-func (h *hostedHandler) startTimer(call *cluster.Invocation, abandon func(error), cancel context.CancelCauseFunc) *runTimer {
+// startTimer begins to time a run. After the timeout it calls abandon and then cancels ctx, on another goroutine.
+func (h *hostedHandler) startTimer(call *cluster.Invocation, abandon func(error), ctx *lazycontext.Context) *runTimer {
 	t, reused := h.timers.Get().(*runTimer)
 	if !reused {
-		t = &runTimer{h: h, call: call, abandon: abandon, cancel: cancel}
+		t = &runTimer{h: h, call: call, abandon: abandon, ctx: ctx}
 		t.timer = time.AfterFunc(h.Timeout, t.expire)
 		return t
 	}
-	t.call, t.abandon, t.cancel = call, abandon, cancel
+	t.call, t.abandon, t.ctx = call, abandon, ctx
 	t.timer.Reset(h.Timeout)
 	return t
 }
@@ -39,7 +40,7 @@ func (t *runTimer) stop() bool {
 	if !t.timer.Stop() {
 		return false
 	}
-	t.call, t.abandon, t.cancel = nil, nil, nil
+	t.call, t.abandon, t.ctx = nil, nil, nil
 	t.h.timers.Put(t)
 	return true
 }
@@ -52,7 +53,7 @@ func (t *runTimer) expire() {
 	t.abandon(&HandlerError{
 		Code: codeTimeout, Message: fmt.Sprintf("handler %s of unit %s took more than %v; nothing was done", t.call.Handler, t.call.Unit, h.Timeout),
 	})
-	t.cancel(context.DeadlineExceeded)
+	t.ctx.Cancel(context.DeadlineExceeded)
 }
 
 // sampleStuckUnits adds the units to this member's sample whose slots are all held by abandoned runs. They run no handler here.
