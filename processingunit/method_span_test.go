@@ -75,6 +75,30 @@ func TestTheLoadNamesSpacesInOtherGroups(t *testing.T) {
 	}, gridtest.WithConfig(func(c *grid.Config) { c.Groups = 2 }))
 }
 
+// A unique value in another group is reported under its constraint, and not under the internal space that reserves it.
+func TestTheLoadNamesAUniqueConstraint(t *testing.T) {
+	type ticket struct {
+		ID   string `grid:"id,key"`
+		Code string `grid:"code,unique"`
+	}
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("carts")
+			tickets := processingunit.Space[ticket](u, "tickets")
+			processingunit.Method[cart, int]{Unit: "carts", Name: "issue"}.Handle(u, func(_ context.Context, tx *grid.Tx, r cart) (int, error) {
+				return 0, tickets.In(tx).Write(ticket{ID: r.First, Code: r.Order})
+			})
+			return u
+		})
+		g := c.Dial()
+		callSpanning(t, g, "issue", 800/cartCallers)
+		spans := must(unitload.Read(t.Context(), g, "carts")).Functions[0].Spans
+		if spans.Spaces["the unique constraint tickets_code_key of tickets"] == 0 || spans.Spaces["spacegrid.unique"] > 0 {
+			t.Errorf("%+v", spans)
+		}
+	}, gridtest.WithConfig(func(c *grid.Config) { c.Groups = 2 }))
+}
+
 // A grid of one group tells from its commits whether a second one would help.
 func TestScaleStatusJudgesTheCommits(t *testing.T) {
 	for name, want := range map[string]string{

@@ -34,7 +34,8 @@ func (a *app) pumpFlushCommand() *cobra.Command {
 status is 0 only if all of them are in the sink's tables. It is 1 if the sink has
 rejected changes; flush then reports how many are rejected or queued behind those. It is
 also 1 if changes are pending for a paused sink, or are still pending when --timeout
-expires; flush then explains why and what to do.
+expires; flush then explains why and what to do. It is 5 if the sink has stopped because
+it missed changes, as after a cold start.
 
 Flush contacts a database or writer even if no changes are pending, so one that is down
 or was restored from a backup does not count as up to date. Rows that the sink did not
