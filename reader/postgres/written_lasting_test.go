@@ -127,6 +127,20 @@ func TestRepeatedReferenceBesideAChange(t *testing.T) {
 	s.wantRows("TABLE lines", "(1,1,2) (2,,2) (3,3,3)")
 }
 
+// Triggers see every write of a transaction that replaces a parent, repeats a reference to it, and then deletes that child.
+func TestRepeatedReferenceOfARowThatIsDeletedNext(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, `CREATE TABLE carts (id int PRIMARY KEY); INSERT INTO carts VALUES (1);
+		CREATE TABLE lines (id int PRIMARY KEY, cart int REFERENCES carts ON DELETE SET NULL, qty int); INSERT INTO lines VALUES (1, 1, 1);
+		CREATE TABLE seen (qty int);
+		CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO seen VALUES (NEW.qty); RETURN NULL; END $$;
+		CREATE TRIGGER see AFTER UPDATE OF qty ON lines FOR EACH ROW EXECUTE FUNCTION see()`)
+	s.read("{table: carts, owner: grid}, {table: lines, owner: grid}")
+	s.commit("carts 1", "carts 1 {}", `lines 1 {"id":1,"cart":1,"qty":2}`, "lines 1")
+	s.wantRows("TABLE seen", "(2)")
+	s.wantRows("SELECT count(*) FROM lines", "(0)")
+}
+
 type cartLine struct {
 	ID  int `grid:"id,key"`
 	Qty int `grid:"qty"`

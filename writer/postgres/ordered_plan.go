@@ -187,7 +187,7 @@ func (p *plan) addDelete(s *step) {
 		return
 	}
 	p.checkSpellingBeforeDelete(l)
-	p.checkRepeatedBeforeDelete()
+	p.checkRepeatedBeforeDelete(s.row())
 	if l.existing.spelling == spellingExact || was.asSpelled() {
 		p.barrier(statement{step: s, verb: verbDelete, rows: []*rowValues{row}})
 		return

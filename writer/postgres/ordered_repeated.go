@@ -34,8 +34,15 @@ func (p *plan) noteRepeated(s *step, sets bool) {
 }
 
 // checkRepeatedBeforeDelete checks the repeated writes so far, whose rows a later delete may rightly change.
-func (p *plan) checkRepeatedBeforeDelete() {
+func (p *plan) checkRepeatedBeforeDelete(deleted rowID) {
 	repeated, beside := p.repeated, p.beside
+
+	// A transaction that deletes the row itself has no reference to lose. A refusal would cost it its intermediate writes.
+	for _, noted := range []map[rowID]*step{repeated, beside.steps} {
+		if s := noted[deleted]; s != nil && s.intermediate {
+			delete(noted, deleted)
+		}
+	}
 	if p.beside = (besideWrites{afterDelete: true}); len(repeated)+len(beside.steps) > 0 {
 		p.repeated = map[rowID]*step{}
 		p.barrier(statement{call: func() error { return p.o.checkRepeated(repeated, beside) }})
