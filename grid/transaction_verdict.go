@@ -73,6 +73,8 @@ type txVerdict struct {
 	token      []byte
 	// cascades says that a delete waits, so the database may delete or change other rows with it.
 	cascades bool
+	// swaps says that it waits only because unique values change rows.
+	swaps bool
 	// approval is nil until the database has accepted the writes.
 	approval *judge.Approval
 }
@@ -144,7 +146,7 @@ func (tx *Tx) verdictNeeded() (v *txVerdict, _ error) {
 	// A transaction that waits already has its swaps decided with its other writes.
 	if v == nil {
 		if def, name := constraint.Swapped(changes); def != nil {
-			v = &txVerdict{reader: &def.Source, cause: def, constraint: name}
+			v = &txVerdict{reader: &def.Source, cause: def, constraint: "swaps under " + name, swaps: true}
 		}
 	}
 	return v, nil
@@ -236,6 +238,10 @@ func (s *gridSource) errorOf(o *source.Objection) error {
 	case source.Refused:
 		broken := space.ConstraintError(o.Constraint)
 		broken.Space, broken.Name = cmp.Or(broken.Space, v.cause.Name), cmp.Or(broken.Name, unnamedConstraint)
+		if v.swaps {
+			return private.Space.Because(&broken, "the database refuses the transaction, in which rows exchange unique values: %s; "+
+				"make the constraint DEFERRABLE, or move one row to a free value in a transaction of its own first", o.Reason)
+		}
 		return private.Space.Because(&broken, "the database refuses the transaction: %s", o.Reason)
 	case source.Outdated:
 		s.tx.conflict = &space.Error{Code: space.CodeConflict, Detail: o.Reason}

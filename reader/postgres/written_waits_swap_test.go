@@ -2,6 +2,8 @@ package postgres_test
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"testing"
 
@@ -46,7 +48,7 @@ func TestASwapWaitsForTheDatabase(t *testing.T) {
 				t.Errorf("a chain or a deferrable constraint has waited: %v", waits)
 			}
 			o.wantViolation(set("seat", 3, 2), grid.ErrDuplicate, "one_seat")
-			o.wantViolation(set("seat", 3, 4, 2), grid.ErrDuplicate, "one_seat")
+			o.wantError(set("seat", 3, 4, 2), grid.ErrDuplicate, "rows exchange unique values", "DEFERRABLE")
 			o.must(set("rank", nil, 5))
 			err := o.g.Transact(o.bounded(), func(tx *grid.Tx) error {
 				_, deleteErr := tx.Delete("t", []byte("3"))
@@ -54,7 +56,7 @@ func TestASwapWaitsForTheDatabase(t *testing.T) {
 				return errors.Join(deleteErr, changeErr)
 			})
 			o.wantError(err, grid.ErrForeignKey, "the database refuses", "tickets_code_fkey")
-			if w := o.status().Waits; len(w) != 3 {
+			if w := o.status().Waits; len(w) != 3 || w[2].Constraint != "swaps under one_seat" {
 				t.Errorf("the waits are %v", w)
 			}
 
@@ -63,5 +65,37 @@ func TestASwapWaitsForTheDatabase(t *testing.T) {
 			o.wantRow("SELECT count(*) FROM spacegrid.dead_letter", "0")
 			o.remove()
 		})
+	}
+}
+
+// The sink needs few attempts for a long chain of rows, each of which waits for the next: whatever the order of their unique
+// values, if new rows take those of deleted ones, and if children precede their parents. A sequence counts across rollbacks.
+func TestLongChainsTakeLinearWork(t *testing.T) {
+	t.Parallel()
+	const rows = 200
+	s := newShop(t, fmt.Sprintf(`
+		CREATE TABLE t (id int PRIMARY KEY, pos int NOT NULL UNIQUE CHECK (pos BETWEEN 0 AND %[1]d), parent int REFERENCES t);
+		INSERT INTO t SELECT i, i FROM generate_series(1, %[1]d) i;
+		CREATE SEQUENCE attempts;
+		CREATE FUNCTION attempt() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM nextval('attempts'); RETURN NEW; END $$;
+		CREATE TRIGGER attempt BEFORE INSERT OR UPDATE ON t FOR EACH ROW EXECUTE FUNCTION attempt()`, rows))
+	s.read("{table: t, owner: grid}")
+
+	var shifted, added, removed, children, removedAgain []string
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(rows) {
+		shifted = append(shifted, fmt.Sprintf(`t %d {"pos":%d}`, i+1, i))
+	}
+	for i := range rows {
+		added, removed = append(added, fmt.Sprintf(`t %d {"pos":%d}`, 1000+i, i)), append(removed, fmt.Sprint("t ", i+1))
+		children = append(children, fmt.Sprintf(`t %d {"pos":%d,"parent":%d}`, 2000+i, i, 2000+min(i+1, rows-1)))
+		removedAgain = append(removedAgain, fmt.Sprint("t ", 1000+i))
+	}
+	for first, writes := range [][]string{shifted, append(added, removed...), append(removedAgain, children...)} {
+		s.sql("SELECT setval('attempts', 1)")
+		s.commit(writes...)
+		s.wantRows("SELECT min(id) / 1000, count(*), max(pos) FROM t", fmt.Sprintf("(%d,%d,%d)", first, rows, rows-1))
+		if attempts, _ := strconv.Atoi(s.sql("SELECT last_value FROM attempts")); attempts > 5*rows {
+			t.Errorf("transaction %d: %d attempts for %d rows", first, attempts, rows)
+		}
 	}
 }

@@ -180,7 +180,7 @@ func (r *round) plan(partitions []int16) (groups []group, err error) {
 		all = append(all, bundles...)
 	}
 	for _, t := range r.outcomes(all) {
-		if err := t.findHolders(r.session); err != nil {
+		if err := t.findHolders(r.session, allIndexes); err != nil {
 			return nil, err
 		}
 	}

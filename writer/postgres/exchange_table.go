@@ -53,14 +53,22 @@ func (l *layout) wanted() string {
 		strings.Join(columns, ", "), strings.Join(arrays, ", "), strings.Join(terms, ", "))
 }
 
+// indexScope says which unique indexes count.
+type indexScope bool
+
+const allIndexes, onlyImmediate indexScope = false, true
+
 // findHolders tells the bundles who holds the unique values that they want: another bundle, which
 // they then need, or a row that stays, so that they are stuck. What it misses, the table refuses.
-func (t *outcome) findHolders(s *session) error {
+func (t *outcome) findHolders(s *session, scope indexScope) error {
 	indexes, err := pgtable.ReadUniqueIndexes(s.ctx, s.tx, t.oid)
 	if err != nil {
 		return err
 	}
 	for _, index := range indexes {
+		if scope == onlyImmediate && !index.Immediate {
+			continue
+		}
 		err := s.selectText(t.holders(index), parameters(t.rows), func(row [][]byte) {
 			n, _ := strconv.Atoi(string(row[0]))
 			b := t.byRow[n-1]

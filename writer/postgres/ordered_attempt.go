@@ -154,9 +154,12 @@ func (o *orderedSession) solve(steps []step, own []*heldGroup) error {
 // runPostponing writes steps one by one. One that fails because of other rows is retried before the next delete, so that
 // no delete overtakes a write that could succeed, and at the end.
 func (o *orderedSession) runPostponing(steps []step) error {
+	sorted, err := o.afterHolders(steps)
+	if err != nil {
+		return err
+	}
 	var waiting []step
-	for _, s := range steps {
-		var err error
+	for _, s := range sorted {
 		if s.deletes() {
 			if waiting, err = o.drain(waiting); err != nil && len(waiting) == 0 {
 				return err
@@ -196,10 +199,12 @@ func (o *orderedSession) drain(waiting []step) ([]step, error) {
 				return nil, err
 			}
 		}
+		// In a long chain of foreign keys, each pass would write only one row.
+		if len(left) == len(waiting) || len(left) > fewSteps {
+			left = o.writeTogether(o.writeTogether(left, stepCreate), stepDelete)
+		}
 		if len(left) == len(waiting) {
-			if left = o.writeTogether(o.writeTogether(left, stepCreate), stepDelete); len(left) == len(waiting) {
-				return left, first
-			}
+			return left, first
 		}
 		waiting = left
 	}

@@ -299,7 +299,7 @@ func (o *orderedSession) retryExchanges(groups []*heldGroup) (wrote bool, err er
 		return false, nil
 	}
 	for _, t := range (&round{session: o.session, known: o.known}).outcomes(bundles) {
-		if err := t.findHolders(o.session); err != nil {
+		if err := t.findHolders(o.session, allIndexes); err != nil {
 			return false, err
 		}
 	}

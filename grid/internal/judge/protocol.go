@@ -31,7 +31,7 @@ type Request struct {
 	Outcome Outcome `json:"outcome,omitempty"`
 }
 
-// Cause is a constraint that only the database checks. Constraint is empty if the transaction has asked to wait.
+// Cause is a constraint that only the database checks, or the swaps under one. Constraint is empty if the transaction has asked to wait.
 type Cause struct {
 	Space      space.ID `json:"space"`
 	Constraint string   `json:"constraint,omitempty"`

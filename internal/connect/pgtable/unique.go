@@ -30,13 +30,15 @@ SELECT EXISTS (
 type UniqueIndex struct {
 	Terms []string // columns or expressions
 	Where string
+	// Immediate says that its constraint is not deferrable.
+	Immediate bool
 }
 
 // ReadUniqueIndexes returns all unique indexes of a table.
 func ReadUniqueIndexes(ctx context.Context, db Querier, table uint32) ([]UniqueIndex, error) {
 	return collect[UniqueIndex](ctx, db, `
 SELECT ARRAY(SELECT pg_get_indexdef(indexrelid, k, false) FROM generate_series(1, indnkeyatts) k),
-	coalesce(pg_get_expr(indpred, indrelid), 'true')
+	coalesce(pg_get_expr(indpred, indrelid), 'true'), indimmediate
 FROM pg_index WHERE indrelid = $1 AND indisunique`, table)
 }
 
