@@ -9,6 +9,7 @@ import (
 	"github.com/spacegrid/spacegrid/grid/cluster/internal/group"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
+	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/internal/sys/backoff"
 )
 
@@ -185,9 +186,9 @@ func (h *groupReplica) ensureAllDefined(ctx context.Context, l *leadership, p *g
 	return nil
 }
 
-// awaitAlteration blocks until the leaderLoop has given a partition the declared fields and the reader of a space, for at most
-// definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label,
-// or accept a write to a space that its new reader has yet to load.
+// awaitAlteration blocks until the leaderLoop has given a partition the declared fields, the constraints and the reader of a space,
+// for at most definitionWait. The partition would otherwise refuse a value that an alteration has just allowed, such as a new label,
+// accept one that a new constraint forbids, or accept a write to a space that its new reader has yet to load.
 func (h *groupReplica) awaitAlteration(ctx context.Context, l *leadership, p *group.Hosted, id space.ID) {
 	lags := func() bool { return l.lacksAlteration(h.Control.State(), p, id) }
 	if !lags() {
@@ -200,12 +201,18 @@ func (h *groupReplica) awaitAlteration(ctx context.Context, l *leadership, p *gr
 	}
 }
 
-// lacksAlteration reports whether a partition has a space with other declared fields or another reader than the control state.
+// lacksAlteration reports whether a partition has a space with other declared fields, other constraints or another reader than the control state.
 func (l *leadership) lacksAlteration(s *State, p *group.Hosted, id space.ID) bool {
 	if c := l.configured.Load(); c != nil && sameList(c.spaces, s.Spaces) {
 		return false
 	}
 	want, exists := s.SpaceByID(id)
 	has := p.Definition(id)
-	return exists && has != nil && (has.Source.Number != want.Source.Number || !slices.Equal(has.Fields, want.Fields))
+	if !exists || has == nil {
+		return false
+	}
+	sameRule := func(a, b space.Constraint) bool { return private.Space.SameRule(&a, &b) }
+	return has.Source.Number != want.Source.Number || !slices.Equal(has.Fields, want.Fields) ||
+		!slices.EqualFunc(has.Constraints, want.Constraints, sameRule) || has.Source.Limits != want.Source.Limits ||
+		private.Space.Rules(&has.Source) != private.Space.Rules(&want.Source)
 }
