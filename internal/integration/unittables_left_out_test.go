@@ -10,6 +10,7 @@ import (
 
 	"github.com/spacegrid/spacegrid/grid"
 	"github.com/spacegrid/spacegrid/internal/admin/unittables"
+	"github.com/spacegrid/spacegrid/internal/encoding/waitrule"
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 	"github.com/spacegrid/spacegrid/processingunit"
 )
@@ -54,7 +55,7 @@ func TestRowsThatAreLeftOutCountForConstraints(t *testing.T) {
 	}
 	waits := func(name string) bool {
 		def, _ := g.Router().State().Space(name)
-		return !private.Space.Waits(&def.Source).IsZero()
+		return private.Space.Waits(&def.Source).Concerns(waitrule.AllWrites, func(string) bool { return true })
 	}
 	corrected := func(statements string) {
 		t.Helper()
