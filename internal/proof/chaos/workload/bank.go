@@ -320,6 +320,7 @@ func (b *Bank) Judge(h *History) *Verdict {
 	byLine := map[int]int{}
 	final := map[string]check.Balances{}
 	pages := map[string]map[string]bool{}
+	opened := map[string]bool{}
 	balances := func(op *Op) check.Balances {
 		r := check.Balances{Line: op.N, Group: op.Key, Of: map[string]int64{}}
 		for _, row := range op.Rows {
@@ -331,6 +332,7 @@ func (b *Bank) Judge(h *History) *Verdict {
 		switch {
 		case op.Kind == "open":
 			all.Start[op.Key] = balances(op).Of
+			opened[op.Key] = opened[op.Key] || op.Outcome == check.Done
 		case op.Kind == "transfer":
 			byLine[op.N] = len(all.Transfers)
 			all.Transfers = append(all.Transfers, check.Transfer{
@@ -342,6 +344,8 @@ func (b *Bank) Judge(h *History) *Verdict {
 			if n, ok := byLine[op.At]; ok {
 				all.Transfers[n].Outcome = outcome
 			}
+		case (op.Kind == "read" || op.Kind == "final") && !opened[op.Key]:
+			// Accounts are opened one by one, so some may be absent if that was not acknowledged. The bank counts as unread.
 		case op.Kind == "read":
 			all.Reads = append(all.Reads, balances(op))
 		case op.Kind == "final":
