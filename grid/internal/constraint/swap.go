@@ -8,8 +8,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/entry/private"
 )
 
-// handover says that a change takes a unique value from another one, which the database must therefore write first.
-type handover struct {
+// dependency says that a change takes a unique value from another one, which the database must therefore write first.
+type dependency struct {
 	from   int // the index of the other change
 	unique *space.Constraint
 }
@@ -23,7 +23,7 @@ func Swapped(changes []Change) (def *space.Definition, constraint string) {
 	if len(changes) < 2 {
 		return nil, ""
 	}
-	needs := handovers(changes)
+	needs := dependencies(changes)
 
 	// Depth-first search: an edge to a change that is still on the path closes a cycle.
 	onPath, visited := make([]bool, len(needs)), make([]bool, len(needs))
@@ -50,8 +50,8 @@ func Swapped(changes []Change) (def *space.Definition, constraint string) {
 	return def, constraint
 }
 
-// handovers returns for each change the values that it takes from others. It is nil if none gives up a value.
-func handovers(changes []Change) [][]handover {
+// dependencies returns for each change the values that it takes from others. It is nil if none gives up a value.
+func dependencies(changes []Change) [][]dependency {
 	holders := map[string]int{}
 	for i := range changes {
 		if c := &changes[i]; c.Before != nil {
@@ -63,11 +63,11 @@ func handovers(changes []Change) [][]handover {
 		return nil
 	}
 
-	needs := make([][]handover, len(changes))
+	needs := make([][]dependency, len(changes))
 	for i := range changes {
 		eachReplaced(&changes[i], func(u *space.Constraint, _, after []byte) {
 			if holder, held := holders[string(after)]; held {
-				needs[i] = append(needs[i], handover{holder, u})
+				needs[i] = append(needs[i], dependency{holder, u})
 			}
 		})
 	}

@@ -31,7 +31,8 @@ type Request struct {
 	Outcome Outcome `json:"outcome,omitempty"`
 }
 
-// Cause is a constraint that only the database checks, or the swaps under one. Constraint is empty if the transaction has asked to wait.
+// Cause is why a transaction waits: a constraint that only the database checks, or a unique one whose values its rows swap.
+// Constraint is empty if the transaction has asked to wait.
 type Cause struct {
 	Space      space.ID `json:"space"`
 	Constraint string   `json:"constraint,omitempty"`

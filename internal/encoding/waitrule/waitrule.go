@@ -1,5 +1,6 @@
 // Package waitrule says which writes to a table wait for the database's verdict. The rules come from the constraints that
-// only the database checks, and are part of the definition of the table's space. The package is pure.
+// only the database checks, and from the unique ones that are not deferrable, under which it may refuse a swap of values.
+// They are part of the definition of the table's space. The package is pure.
 package waitrule
 
 import (

@@ -15,7 +15,7 @@ type Spans struct {
 	// Across counts the runs that have used another group than their own. That is the group of the routing key for a method,
 	// and otherwise that of the first key.
 	Across uint64 `json:"across"`
-	// Spaces counts them by the spaces that they have used there, or by the constraints whose values they have.
+	// Spaces counts them by the spaces that they have used there. A reserved unique value counts under the name of its constraint.
 	Spaces map[string]uint64 `json:"spaces,omitempty"`
 }
 

@@ -11,7 +11,8 @@ import (
 
 func TestAnAccountIsLostOnlyIfItsOpeningWasAcknowledged(t *testing.T) {
 	accounts := []workload.Row{{Key: "a", Number: 100}, {Key: "b", Number: 100}}
-	for opening, want := range map[check.Outcome]struct{ lost, unknown int }{check.Done: {lost: 1}, check.Refused: {unknown: 1}} {
+	// The missing account counts twice, since a final read is checked both as a read and as the end state.
+	for opening, want := range map[check.Outcome]struct{ lost, unknown int }{check.Done: {lost: 2}, check.Refused: {unknown: 1}} {
 		h := workload.NewHistory(nil)
 		for _, op := range []*workload.Op{
 			{Kind: "open", Key: "bank", Rows: accounts, Outcome: opening},
@@ -23,8 +24,7 @@ func TestAnAccountIsLostOnlyIfItsOpeningWasAcknowledged(t *testing.T) {
 			}
 		}
 		v := new(workload.Bank).Judge(h)
-		// A final read counts twice: as a read, and as the end.
-		if min(v.AckedLost, 1) != want.lost || v.Unknown != want.unknown {
+		if v.AckedLost != want.lost || v.Unknown != want.unknown {
 			t.Errorf("opening %v: %d lost and %d unknown, want %+v", opening, v.AckedLost, v.Unknown, want)
 		}
 	}
