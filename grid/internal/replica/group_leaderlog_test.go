@@ -1,7 +1,10 @@
 package replica_test
 
 import (
+	"bytes"
 	"context"
+	"net"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
+	"github.com/spacegrid/spacegrid/internal/network/wire"
 )
 
 // slowSync is far below every timeout, and far above what else takes time in a simulation.
@@ -35,6 +39,55 @@ func TestTheDisksOfAGroupWorkSideBySide(t *testing.T) {
 		}
 		if took := c.leader().timed("k=v"); took < slowSync || took > slowSync*3/2 {
 			t.Errorf("a write takes %v with syncs of %v", took, slowSync)
+		}
+	})
+}
+
+// sentConn counts the writes that contain a marker.
+type sentConn struct {
+	net.Conn
+	marker []byte
+	sent   *atomic.Int64
+}
+
+func (c sentConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, c.marker) {
+		c.sent.Add(1)
+	}
+	return c.Conn.Write(p)
+}
+
+// With one processor, a leader sends an entry before it writes it, because its disk would keep that processor. The runtime
+// takes a yielded goroutine early now and then, so this holds for most entries, and not for all.
+func TestALeaderWithOneProcessorSendsFirst(t *testing.T) {
+	const writes, command = 100, "k=the marker"
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	simulate(t, func(t *testing.T) {
+		c := newCluster(t, 1, true)
+		defer c.close()
+		var sent, sentFirst atomic.Int64
+		c.dial = func(ctx context.Context, _, to string, next wire.Dialer) (net.Conn, error) {
+			conn, err := next(ctx, to)
+			if err != nil {
+				return nil, err
+			}
+			return sentConn{conn, []byte(command), &sent}, nil
+		}
+		threeMembers(t, c)
+		leader := c.leader()
+
+		for range writes {
+			time.Sleep(time.Millisecond) // both followers have the last entry
+			sent.Store(0)
+			leader.tap.arm(func(earlier int) {
+				if earlier == 0 && sent.Load() > 0 {
+					sentFirst.Add(1)
+				}
+			})
+			leader.timed(command)
+		}
+		if n := sentFirst.Load(); n < writes/2 {
+			t.Errorf("%d of %d entries were sent before the leader wrote them", n, writes)
 		}
 	})
 }

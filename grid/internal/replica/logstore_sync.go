@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,6 +31,9 @@ func (g *GroupLog) storeAsync(logs []*raft.Log) error {
 	g.publishAppend(logs, a.commit)
 	go func() { // the next writer, instance.stop and Close wait for it
 		defer a.end()
+		// A system call keeps its processor until the runtime takes it away, which can take longer than the fsync. Without
+		// an idle processor, the followers would get the entries only afterwards. So the goroutines that send them run first.
+		runtime.Gosched()
 		pending.err = g.storage.commit(a.batch, true)
 		close(pending.done)
 	}()
