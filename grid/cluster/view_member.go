@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/spacegrid/spacegrid/grid/internal/control"
+	"github.com/spacegrid/spacegrid/grid/internal/replica"
 	"github.com/spacegrid/spacegrid/grid/internal/router"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/internal/view"
@@ -144,6 +145,7 @@ func (h *groupReplica) flushCommit(ctx context.Context, l *leadership) {
 		sum, some = sum+uint64(p.Changelog().Last()), id
 	}
 	if l.flushed.Swap(sum) != sum && !h.singleVoter() {
+		replica.ExpectFollowerReads(h.Raft)
 		_ = l.Tick(ctx, some) // after a failure the followers learn it a little later
 	}
 }

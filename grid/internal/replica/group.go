@@ -25,6 +25,7 @@ type Group struct {
 	confirm *quorumChecker
 	reads   followerReads
 	acks    *ackTracker // outlives raft restarts
+	pacer   appendPacer
 
 	current atomic.Pointer[instance]
 	// leading is the term in which this replica leads and has applied everything acknowledged by

@@ -88,6 +88,9 @@ func (g *Group) reach(n *commitNotice) bool {
 	if _, leader := in.raft.LeaderWithID(); leader != n.leader || !g.AtTerm(n.at.term) {
 		return false
 	}
+	if in.raft.LastIndex() < n.at.index {
+		g.reportReaders(n)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), minReadIndexTimeout)
 	defer cancel()
 	if g.commitThrough(ctx, n.leader, n.at) != nil {

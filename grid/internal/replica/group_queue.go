@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/spacegrid/spacegrid/grid/internal/thrifty"
 	"github.com/spacegrid/spacegrid/internal/sys/commitdelay"
 )
 
@@ -258,6 +259,7 @@ func (g *Group) propose() {
 	batch := []queuedCommand{}
 	var p entryCompressor
 	var f inflightTail
+	var voters []thrifty.Follower
 	g.queue.onBacklog = g.cfg.OnBacklog
 	for {
 		commands, bytes := p.limits()
@@ -272,10 +274,16 @@ func (g *Group) propose() {
 			return w.dropped
 		})
 		began := time.Now()
+		g.pacer.beginRound(began)
 		replies, err := g.proposeNext(&f, batch, &p)
 		done, backlog, took := len(batch), g.queue.len(), time.Since(began)
-		for i, w := range batch {
+		for _, w := range batch {
 			done += w.further
+		}
+		voters = g.appendOtherVoters(voters[:0])
+		g.pacer.endRound(took, done+backlog, voters)
+
+		for i, w := range batch {
 			if err != nil {
 				w.done(nil, err)
 			} else {

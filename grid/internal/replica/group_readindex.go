@@ -23,6 +23,7 @@ type followerReads struct {
 
 	notice      atomic.Pointer[commitNotice] // the latest one
 	behindUntil atomic.Pointer[time.Time]    // CatchUp fails until then
+	reported    atomic.Pointer[time.Time]    // the last request of reportReaders
 }
 
 // readRoute says which replica a group asks for the read index. It is immutable.
@@ -108,6 +109,7 @@ func (g *Group) readIndex(q *readIndexQuery) (a readIndexAnswer) {
 	if !q.follower {
 		return readIndexAnswer{ok: g.current.Load() != nil && g.AtTerm(q.term)}
 	}
+	g.pacer.reading()
 	if a.note, a.ok = g.leadsWith(nil, q.from, q.term); a.ok {
 		a.index = max(g.machine.applying.Load(), g.Applied())
 	}

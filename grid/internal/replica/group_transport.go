@@ -15,6 +15,7 @@ type raftTransport struct {
 	*GroupTransport
 	self    raft.ServerAddress
 	acks    *ackTracker
+	pacer   *appendPacer
 	log     alignedLog
 	timing  Timing
 	applied func() uint64 // Group.Applied
@@ -46,7 +47,7 @@ var (
 func newRaftTransport(e *GroupTransport, g *Group) *raftTransport {
 	return &raftTransport{
 		GroupTransport: e, self: g.cfg.Self.raftAddress(), acks: g.acks, log: g.cfg.Storage.log, timing: g.cfg.Timing, rolledBack: g.foundRolledBack,
-		applied: g.Applied, contacts: make(map[raft.ServerID]followerContact),
+		pacer: &g.pacer, applied: g.Applied, contacts: make(map[raft.ServerID]followerContact),
 	}
 }
 
@@ -140,11 +141,13 @@ func (t *raftTransport) validateReply(id raft.ServerID, floor uint64, args *raft
 		return err
 	}
 	t.stalled.Delete(id)
-	return t.log.awaitSync(t.ctx, args.PrevLogEntry+uint64(len(args.Entries)))
+	end := args.PrevLogEntry + uint64(len(args.Entries))
+	t.pacer.acknowledged(id, args.Term, end)
+	return t.log.awaitSync(t.ctx, end)
 }
 
-// AppendEntriesPipeline returns a replication pipeline that validates replies and skips redundant
-// requests.
+// AppendEntriesPipeline returns a replication pipeline that validates replies, skips redundant
+// requests, and pauses while its follower is not needed for a quorum.
 func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.GroupTransport.pipeline(id, member(id))
 	if err != nil {
@@ -154,6 +157,7 @@ func (t *raftTransport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAdd
 	p.validate = func(floor uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		return t.validateReply(id, floor, args, resp)
 	}
+	p.afterEntries = func(end uint64) { t.pacer.pause(p.ctx, id, end, t.log) }
 	var last lastSent
 	p.shouldSkip = func(args *raft.AppendEntriesRequest) bool {
 		t.limitCommit(args) // first, so that a commit that is held back is not recorded as sent

@@ -32,6 +32,9 @@ type appendPipeline struct {
 	// shouldSkip reports whether a request can be skipped, and may delay a request that has no new
 	// information. It is nil or set before the first request.
 	shouldSkip func(*raft.AppendEntriesRequest) bool
+	// afterEntries is called when entries up to end have been sent, and may delay the next request. It is nil or set
+	// before the first request.
+	afterEntries func(end uint64)
 
 	ctx    context.Context // canceled by Close and by the first failure
 	cancel context.CancelFunc
@@ -98,6 +101,9 @@ func (p *appendPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *ra
 	}
 	f := &appendFuture{call: call, floor: floor, args: args, resp: resp, ready: make(chan struct{})}
 	p.sent <- f
+	if p.afterEntries != nil && len(args.Entries) > 0 {
+		p.afterEntries(args.PrevLogEntry + uint64(len(args.Entries)))
+	}
 	if p.ctx.Err() != nil {
 		p.abandon() // receive may have exited before f was queued
 	}
