@@ -2,10 +2,12 @@ package processingunit
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid"
+	"github.com/spacegrid/spacegrid/grid/space"
 	"github.com/spacegrid/spacegrid/internal/service/catalog"
 	"github.com/spacegrid/spacegrid/internal/service/errcode"
 	"github.com/spacegrid/spacegrid/internal/service/hosting"
@@ -70,9 +72,17 @@ func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn
 		return nil, err
 	}
 	if body, err = grid.Marshal(response); err != nil {
-		return nil, fmt.Errorf("the response cannot be sent: %v", err) //nolint:errorlint // the request is not at fault
+		return nil, unsentResponse(err)
 	}
 	return body, nil
+}
+
+// unsentResponse is the error of a call whose response cannot be encoded. It does not wrap err, since the request is not at fault.
+func unsentResponse(err error) error {
+	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge {
+		return fmt.Errorf("the response cannot be sent: %s (the call has had no effect; return less, such as one page)", e.Detail)
+	}
+	return fmt.Errorf("the response cannot be sent: %s", err.Error())
 }
 
 // begin admits one request, unless Drain was called after the member looked up the handler. The

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -102,6 +103,65 @@ func TestALimitBySearchHoldsOnEveryRoute(t *testing.T) {
 			if stored != bookingsPerGuest || booked[guest].Load() != bookingsPerGuest {
 				t.Errorf("guest %d has %d bookings, and was told of %d", guest, stored, booked[guest].Load())
 			}
+		}
+	})
+}
+
+// Calls with different routing keys that each add a match to one search end up in one queue. Otherwise all would run again
+// for each that commits.
+func TestCallsThatContendForASearchRunInTurn(t *testing.T) {
+	const callers = 100
+	gridtest.Run(t, 3, func(t *testing.T, c *gridtest.Cluster) {
+		var runs atomic.Int64
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("inn")
+			bookings := processingunit.Space[stay](u, "bookings")
+			bookTable.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) (bool, error) {
+				runs.Add(1)
+				have, err := bookings.In(tx).Query(grid.Template{"guest": r.Customer})
+				time.Sleep(100 * time.Microsecond) // runs in different queues overlap
+				return true, errors.Join(err, bookings.In(tx).Write(stay{ID: r.Show, Guest: r.Customer, Rank: len(have)}))
+			})
+			return u
+		})
+		client, ctx := c.Dial(), t.Context()
+		var wg sync.WaitGroup
+		for i := range callers {
+			wg.Go(func() {
+				if _, err := bookTable.Call(ctx, client, ticketRequest{Show: fmt.Sprint("show", i), Customer: "ann"}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+
+		ranks := map[int]bool{}
+		for b, err := range must(grid.OpenSpace[stay](ctx, client, "bookings")).Query(ctx, grid.Template{"guest": "ann"}) {
+			ranks[must(b, err).Rank] = true
+		}
+		if len(ranks) != callers || runs.Load() > 12*callers {
+			t.Errorf("%d calls have seen %d different counts, in %d runs", callers, len(ranks), runs.Load())
+		}
+	})
+}
+
+// A call whose response is too large says so, and has no effect.
+func TestAResponseThatIsTooLargeHasNoEffect(t *testing.T) {
+	export := processingunit.Method[ticketRequest, stay]{Unit: "inn", Name: "export"}
+	gridtest.Run(t, 1, func(t *testing.T, c *gridtest.Cluster) {
+		c.Deploy(func() *processingunit.Unit {
+			u := processingunit.New("inn")
+			bookings := processingunit.Space[stay](u, "bookings")
+			export.Handle(u, func(_ context.Context, tx *grid.Tx, r ticketRequest) (stay, error) {
+				return stay{Guest: strings.Repeat("x", 4<<20)}, bookings.In(tx).Write(stay{ID: r.Show})
+			})
+			return u
+		})
+		client, ctx := c.Dial(), t.Context()
+		_, err := export.Call(ctx, client, ticketRequest{Show: "a"})
+		stored := must(must(grid.OpenSpace[stay](ctx, client, "bookings")).Count(ctx, nil))
+		if err == nil || !strings.Contains(err.Error(), "no effect; return less") || stored != 0 {
+			t.Errorf("%d entries after %v", stored, err)
 		}
 	})
 }

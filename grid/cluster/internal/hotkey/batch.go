@@ -368,5 +368,8 @@ func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 		}
 		v.met = queueKey{}
 	}
+	if v.search.key != nil {
+		v.met = v.search
+	}
 	r.sc.requeue(r.queue, q, v.met)
 }

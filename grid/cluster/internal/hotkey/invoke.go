@@ -208,6 +208,7 @@ type retryDecision struct {
 	// met is the key of that entry, or of one that changed after it was read, if the command names it.
 	met          queueKey
 	metSpace     space.ID
+	search       queueKey // stands for the search that has a new match, if that is why the call has lost
 	deduplicated bool     // the reply is the recorded one of an earlier proposal
 	queue        queueKey // nothing was proposed, because calls that use the same entries are queued at this key
 }
@@ -235,6 +236,9 @@ func decideRetry(out *rpc.Outcome, sub *rpc.Submission, stamp space.Time) retryD
 	if !v.deduplicated {
 		failed := failedOp(sub, r.Failed)
 		v.met, v.metSpace = keyOfOp(&failed), failed.Space
+		if failed.Code == space.OpCheckMatch && code == space.CodeConflict {
+			v.search = keyOfSearch(&failed)
+		}
 	}
 	return v
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/callroute"
+	"github.com/spacegrid/spacegrid/grid/internal/control"
 	"github.com/spacegrid/spacegrid/grid/internal/keylock"
 	"github.com/spacegrid/spacegrid/grid/internal/rpc"
 	"github.com/spacegrid/spacegrid/grid/space"
@@ -110,6 +112,16 @@ type queueKey struct {
 }
 
 func keyOfOp(o *space.Op) queueKey { return queueKey{o.Home, o.Key} }
+
+// searchPartition is the pseudo partition of the keys of searches.
+const searchPartition space.PartitionID = control.MaxPartitions
+
+// keyOfSearch returns a key that stands for the filter of a search's check. Calls with different routing keys may each add a match
+// to the same search. Their queues would abort each other, with one winner in each round, so they merge at this key.
+func keyOfSearch(o *space.Op) queueKey {
+	key := binary.AppendUvarint([]byte("\x00search"), uint64(o.Space))
+	return queueKey{searchPartition, append(append(key, o.Template...), o.Predicate...)}
+}
 
 func (q *queuedCall) routingKey() queueKey { return queueKey{q.call.Partition, q.call.Key} }
 
