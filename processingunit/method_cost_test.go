@@ -115,6 +115,9 @@ func TestCostOfAKnownMethod(t *testing.T) {
 		if got, mean = costOf(t, g, "club", "join"); got != (cost.Totals{Calls: 3, Conflicts: 1, Runs: 4, Reads: 4, Writes: 8, Partitions: 4 * all}) || mean.Conflicts != 1.0/3 {
 			t.Errorf("with a conflict: %+v, %+v", got, mean)
 		}
+		if mean.Reads != 4.0/3 || mean.Writes != 2 {
+			t.Errorf("three calls have read four entries, and committed two each: %+v", mean)
+		}
 
 		disturb.Store(true)
 		must(visitClub.Call(ctx, g, clubMember{ID: "d", Card: "4"}))

@@ -12,7 +12,7 @@ type Totals struct {
 	Partitions uint64  `json:"partitions"`
 }
 
-// PerCall is the mean cost of a call. Each conflict repeats the run that the other fields describe.
+// PerCall is the mean cost of a call. It includes the runs that have lost a conflict, except for their writes, which have no effect.
 type PerCall struct {
 	Millis     float64 `json:"time_ms"`
 	Reads      float64 `json:"reads"`
@@ -34,9 +34,10 @@ func (t Totals) PerCall() *PerCall {
 	if t.Runs == 0 {
 		return nil
 	}
-	runs := float64(t.Runs)
+	runs, conflicts := float64(t.Runs), float64(t.Conflicts)/float64(max(t.Calls, 1))
+	calls := runs / (1 + conflicts) // not t.Calls, since runs and calls may be counted by different processes
 	return &PerCall{
-		Millis: 1000 * t.Seconds / runs, Reads: float64(t.Reads) / runs, Writes: float64(t.Writes) / runs, Partitions: float64(t.Partitions) / runs,
-		Conflicts: float64(t.Conflicts) / float64(max(t.Calls, 1)),
+		Millis: 1000 * t.Seconds / calls, Reads: float64(t.Reads) / calls, Writes: float64(t.Writes) / runs, Partitions: float64(t.Partitions) / calls,
+		Conflicts: conflicts,
 	}
 }
