@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/grid/internal/thrifty"
 	"github.com/spacegrid/spacegrid/internal/sys/commitdelay"
+	"github.com/spacegrid/spacegrid/internal/sys/thrifty"
 )
 
 const (

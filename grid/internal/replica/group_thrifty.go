@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/spacegrid/spacegrid/grid/internal/thrifty"
+	"github.com/spacegrid/spacegrid/internal/sys/thrifty"
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 

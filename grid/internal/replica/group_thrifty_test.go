@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spacegrid/spacegrid/grid/internal/replica"
-	"github.com/spacegrid/spacegrid/grid/internal/thrifty"
+	"github.com/spacegrid/spacegrid/internal/sys/thrifty"
 )
 
 const (

@@ -73,7 +73,6 @@ var restrictions = []restriction{
 	{pkg: "grid/internal/control", only: []string{"grid/space/...", "grid/internal/codec", "internal/encoding/columnrule", "internal/entry/private"}, stdOnly: true},
 	{pkg: "grid/internal/constraint", only: []string{"grid/space/...", "internal/encoding/...", "internal/entry/private"}, stdOnly: true},
 	{pkg: "grid/internal/callroute", only: []string{"grid/space"}, stdOnly: true},
-	{pkg: "grid/internal/thrifty", stdOnly: true},
 	{pkg: "grid/internal/pending", only: []string{"grid/space"}, stdOnly: true},
 
 	// The light client.
