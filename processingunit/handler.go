@@ -80,7 +80,7 @@ func (h typedHandler[Request, Response]) Serve(ctx context.Context, tx *grid.Txn
 // unsentResponse is the error of a call whose response cannot be encoded. It does not wrap err, since the request is not at fault.
 func unsentResponse(err error) error {
 	if e, ok := errors.AsType[*space.Error](err); ok && e.Code == space.CodeTooLarge {
-		return fmt.Errorf("the response cannot be sent: %s (the call has had no effect; return less, such as one page)", e.Detail)
+		return fmt.Errorf("the response cannot be sent: too large: %s (its transaction has had no effect; return less, such as one page)", e.Detail)
 	}
 	return fmt.Errorf("the response cannot be sent: %s", err.Error())
 }

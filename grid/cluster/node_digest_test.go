@@ -29,6 +29,7 @@ func compared(t *testing.T, cfg NodeConfig, members ...string) (*rig, space.ID) 
 	for i := range 30 {
 		write(t, g.nodes["a"].Router(), id, fmt.Sprint("k", i), "right")
 	}
+	g.agree()
 	return g, id
 }
 

@@ -15,9 +15,12 @@ const (
 	// Pause is the longest time between two requests to the slower follower, and so about how far it lags.
 	Pause = 20 * time.Millisecond
 
-	// minLoad is the least number of commands in progress from which a group is busy, and it stays so for busyTime.
-	minLoad  = 8
-	busyTime = 100 * time.Millisecond
+	// A round counts if it has had minLoad commands in progress and has taken minRound, since a faster one is cheap. A group is
+	// busy after busyRounds of them, so not after one burst, and until none has ended for busyTime.
+	minLoad    = 8
+	minRound   = 500 * time.Microsecond
+	busyRounds = 4
+	busyTime   = 100 * time.Millisecond
 	// After frequentReads reads at followers within readWindow, nobody is paused for readTime. Background tasks read less often.
 	frequentReads = 8
 	readWindow    = 100 * time.Millisecond
@@ -41,6 +44,7 @@ type Policy struct {
 	term, index uint64
 
 	usual                time.Duration
+	rounds               int // that have counted, up to busyRounds
 	busyUntil, readUntil time.Time
 	reads                int // in the window that ends at windowEnd
 	windowEnd            time.Time
@@ -52,12 +56,13 @@ func (p *Policy) Round(now time.Time, took time.Duration, load int, voters []Fol
 		p.busyUntil = time.Time{}
 		return
 	}
-	if load < minLoad {
+	if load < minLoad || took < minRound {
 		return
 	}
 	if !now.Before(p.busyUntil) {
-		p.usual = took
+		p.usual, p.rounds = took, 0
 	}
+	p.rounds = min(p.rounds+1, busyRounds)
 	p.usual += (took - p.usual) / roundWindow
 	p.voters, p.busyUntil = [2]Follower(voters), now.Add(busyTime)
 }
@@ -95,7 +100,7 @@ func (p *Policy) Overdue(now time.Time) (time.Duration, bool) {
 }
 
 func (p *Policy) active(now time.Time) bool {
-	return now.Before(p.busyUntil) && !now.Before(p.readUntil) && p.votes(p.first)
+	return p.rounds == busyRounds && now.Before(p.busyUntil) && !now.Before(p.readUntil) && p.votes(p.first)
 }
 
 func (p *Policy) votes(f Follower) bool { return f != "" && (f == p.voters[0] || f == p.voters[1]) }

@@ -1,6 +1,7 @@
 package thrifty
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -18,14 +19,17 @@ func TestWhoIsPaused(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		load   int
-		voters []Follower
-		then   func(*Policy)
-		after  time.Duration
-		want   []Follower
+		load, rounds int
+		took         time.Duration
+		voters       []Follower
+		then         func(*Policy)
+		after        time.Duration
+		want         []Follower
 	}{
 		"busy":                       {load: minLoad, voters: two, want: []Follower{"c"}},
 		"few commands":               {load: minLoad - 1, voters: two},
+		"one burst":                  {load: minLoad, voters: two, rounds: busyRounds - 1},
+		"fast rounds":                {load: minLoad, voters: two, took: minRound - 1},
 		"no longer busy":             {load: minLoad, voters: two, after: busyTime},
 		"two voters":                 {load: minLoad, voters: two[:1]},
 		"a fourth voter has joined":  {load: minLoad, voters: two, then: func(p *Policy) { p.Round(start, ms, 1, []Follower{"b", "c", "d"}) }},
@@ -39,7 +43,9 @@ func TestWhoIsPaused(t *testing.T) {
 		"frequent reads":             {load: minLoad, voters: two, then: read(frequentReads, ms)},
 	} {
 		var p Policy
-		p.Round(start, 3*ms, c.load, c.voters)
+		for range cmp.Or(c.rounds, busyRounds) {
+			p.Round(start, cmp.Or(c.took, 3*ms), c.load, c.voters)
+		}
 		p.Acknowledged("b", 2, 10)
 		if c.then != nil {
 			c.then(&p)
