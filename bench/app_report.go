@@ -174,7 +174,7 @@ func writeApps(b *strings.Builder, results []AppResult, ratios []AppRatio) {
 	}
 	_ = t.Flush() // into memory
 	fmt.Fprintln(b, "µs: processor time per request; rates and times include the drain; others: cores that foreign programs kept busy meanwhile")
-	fmt.Fprintln(b, "low, high: the slowest and the fastest run; servers: all that serve HTTP; load: the program that sends the requests")
+	fmt.Fprintln(b, "low, high: the slowest and the fastest run; servers: the members and workers, or the HTTP server of a side without a grid; load: the program that sends the requests")
 	fmt.Fprintln(b, "capacity: the rate with one core for each member, HTTP server or PostgreSQL server, from the time of the busiest; the database behind a grid is left out")
 	for i := range results {
 		a := &results[i]

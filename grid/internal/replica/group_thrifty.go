@@ -11,8 +11,8 @@ import (
 	"github.com/spacegrid/spacegrid/internal/sys/wake"
 )
 
-// readerNoticeInterval is the least time between two requests in which a follower tells its leader that readers wait.
-const readerNoticeInterval = 5 * time.Millisecond
+// readerReportInterval is the least time between two requests in which a follower tells its leader that readers wait.
+const readerReportInterval = 5 * time.Millisecond
 
 // appendPacer pauses the replication to a busy group's slower follower, as package thrifty decides. The zero value is ready.
 type appendPacer struct {
@@ -55,6 +55,7 @@ func (a *appendPacer) acknowledged(id raft.ServerID, term, index uint64) {
 	}
 }
 
+// reading ends the pause in progress, because a reader waits for a follower.
 func (a *appendPacer) reading() {
 	a.mu.Lock()
 	a.policy.Reading(time.Now())
@@ -108,7 +109,7 @@ func ExpectFollowerReads(g *Group) { g.pacer.reading() }
 // read index serves for that, and its answer is not needed.
 func (g *Group) reportReaders(n *commitNotice) {
 	now, last := time.Now(), g.reads.reported.Load()
-	if last != nil && now.Sub(*last) < readerNoticeInterval || !g.reads.reported.CompareAndSwap(last, &now) {
+	if last != nil && now.Sub(*last) < readerReportInterval || !g.reads.reported.CompareAndSwap(last, &now) {
 		return
 	}
 	if b := g.cfg.Transport.readIndexBatcher(member(n.leader)); b != nil {

@@ -3,8 +3,7 @@
 // A leader and one follower are a quorum of three voters, so no commit needs the slower follower. Sending it every entry at
 // once costs both sides a message, and the follower an fsync and a wakeup, for each round. So under load the leader pauses
 // after each request to that follower, and the next one carries all entries of the pause. This is the thrifty optimization of
-// Paxos (Moraru et al., There Is More Consensus in Egalitarian Parliaments, section 6.2), except that every replica still gets
-// every entry.
+// Paxos (Moraru et al., There Is More Consensus in Egalitarian Parliaments), except that every replica still gets every entry.
 //
 // Only timing changes: raft counts a copy when it is acknowledged, as always.
 package thrifty
@@ -15,8 +14,8 @@ const (
 	// Pause is the longest time between two requests to the slower follower, and so about how far it lags.
 	Pause = 20 * time.Millisecond
 
-	// A round counts if it has had minLoad commands in progress and has taken minRound, since a faster one is cheap. A group is
-	// busy after busyRounds of them, so not after one burst, and until none has ended for busyTime.
+	// A round counts if it has had minLoad commands in progress and has taken minRound, since a faster one is cheap. One burst is
+	// not worth a pause, so a group becomes busy only after busyRounds such rounds. It stays so for busyTime after the last.
 	minLoad    = 8
 	minRound   = 500 * time.Microsecond
 	busyRounds = 4
@@ -26,10 +25,8 @@ const (
 	readWindow    = 100 * time.Millisecond
 	readTime      = 2 * time.Second
 
-	// A round is overdue after overdueRounds times the usual one, and minOverdue at least. The usual one is a moving average over
-	// about roundWindow rounds.
+	// A round is overdue after overdueRounds times the usual one, which is a moving average over about roundWindow rounds.
 	overdueRounds = 2
-	minOverdue    = time.Millisecond
 	roundWindow   = 8
 )
 
@@ -70,7 +67,7 @@ func (p *Policy) Round(now time.Time, took time.Duration, load int, voters []Fol
 // Acknowledged notes that a replica has the log of a term up to index. If a paused follower is the first to have an entry, the
 // other has become the slower one, and they change places. Acknowledged then returns true, and the pause must end.
 func (p *Policy) Acknowledged(f Follower, term, index uint64) (changed bool) {
-	if !p.votes(f) || term < p.term || term == p.term && index <= p.index {
+	if !p.isVoter(f) || term < p.term || term == p.term && index <= p.index {
 		return false
 	}
 	changed = f != p.first
@@ -90,17 +87,17 @@ func (p *Policy) Reading(now time.Time) {
 
 // Pauses reports whether the leader pauses after it has sent a replica all of its entries.
 func (p *Policy) Pauses(now time.Time, f Follower) bool {
-	return p.active(now) && p.votes(f) && f != p.first
+	return p.active(now) && p.isVoter(f) && f != p.first
 }
 
 // Overdue returns the time after which a round that begins now must end the pause, because the faster follower may have
 // failed. This is a hedged request. It returns false if nobody is paused.
 func (p *Policy) Overdue(now time.Time) (time.Duration, bool) {
-	return max(overdueRounds*p.usual, minOverdue), p.active(now)
+	return overdueRounds * p.usual, p.active(now)
 }
 
 func (p *Policy) active(now time.Time) bool {
-	return p.rounds == busyRounds && now.Before(p.busyUntil) && !now.Before(p.readUntil) && p.votes(p.first)
+	return p.rounds == busyRounds && now.Before(p.busyUntil) && !now.Before(p.readUntil) && p.isVoter(p.first)
 }
 
-func (p *Policy) votes(f Follower) bool { return f != "" && (f == p.voters[0] || f == p.voters[1]) }
+func (p *Policy) isVoter(f Follower) bool { return f != "" && (f == p.voters[0] || f == p.voters[1]) }

@@ -368,7 +368,7 @@ func (r *callBatch) retry(q *queuedCall, v retryDecision) {
 		}
 		v.met = queueKey{}
 	}
-	if v.search.key != nil {
+	if v.search.key != nil { // only here, because a queue can merge at such a key, but needs a real partition to open
 		v.met = v.search
 	}
 	r.sc.requeue(r.queue, q, v.met)
