@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -112,6 +113,13 @@ func sameFormation(a, b *control.State) bool {
 	})
 }
 
+// mayBeReplayed reports whether s may be an early state of the known formation, from a member that replays its control log after
+// a restart. With durability in memory, a rolling restart changes every incarnation, so such a state looks like that after a
+// cold start. Only the control group's leader can tell the two apart.
+func mayBeReplayed(s, known *control.State) bool {
+	return s.Formed() && s.Cluster == known.Cluster && s.Version < known.Version && !sameFormation(known, s) && generationOf(s) <= generationOf(known)
+}
+
 // topologyBinding is a RemoteTopology as an rpc.ClusterBinding.
 type topologyBinding struct{ t *RemoteTopology }
 
@@ -144,17 +152,30 @@ func (b topologyBinding) Verify(ctx context.Context, member *rpc.Remote) error {
 	if !s.Formed() {
 		return fmt.Errorf("%w: the member is in no formed cluster yet", rpc.ErrUnavailable)
 	}
-	if !sameFormation(b.t.State(), s) {
-		// One member's answer is not enough: another cluster may have taken over its address.
-		if err := b.t.Refresh(ctx); err != nil {
-			return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
-		}
+	if err := b.catchUp(ctx, s); err != nil {
+		return fmt.Errorf("%w: %w", rpc.ErrUnavailable, rpc.WithoutDoubt(err))
 	}
 	known := b.t.State()
 	if !sameFormation(known, s) {
 		return fmt.Errorf("%w: the member belongs to another formation (cluster %s, this handle's is %s)", rpc.ErrUnavailable, s.Cluster, known.Cluster)
 	}
 	return b.t.layout.check(known, s)
+}
+
+// catchUp refreshes the topology if a member's state is of another formation. That state is not adopted, because another
+// cluster may have taken over the member's address.
+func (b topologyBinding) catchUp(ctx context.Context, s *control.State) error {
+	if sameFormation(b.t.State(), s) {
+		return nil
+	}
+	if err := b.t.Refresh(ctx); err != nil {
+		return err
+	}
+	// The member that answered the refresh may be the outdated one, and would be asked first again.
+	if known := b.t.State(); s.Cluster == known.Cluster && !sameFormation(known, s) {
+		return b.t.Agree(ctx)
+	}
+	return nil
 }
 
 func (b topologyBinding) Unassigned() bool {
@@ -168,8 +189,11 @@ func (b topologyBinding) CheckSpace(ctx context.Context, id space.ID) error {
 	if !unassigned() {
 		return b.t.layout.err()
 	}
-	if err := b.t.Agree(ctx); err != nil {
-		return rpc.WithoutDoubt(err)
+	if err := b.t.Agree(ctx); errors.Is(err, rpc.ErrIndeterminate) {
+		// Only the question timed out. The request has not been sent, and can be retried.
+		return unavailable(rpc.WithoutDoubt(err))
+	} else if err != nil {
+		return err
 	}
 	if unassigned() {
 		return &space.Error{

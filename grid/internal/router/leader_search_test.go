@@ -104,6 +104,13 @@ func (pair) State() *control.State {
 
 // claimants returns a router to members a and b.
 func claimants(t *testing.T, a, b rpc.Service) *Router {
+	r := NewRouter(RouterConfig{Topology: pair{}, Dial: serving(t, a, b)})
+	t.Cleanup(func() { r.Close() })
+	return r
+}
+
+// serving returns a dialer that reaches two services at a:1 and b:1.
+func serving(t *testing.T, a, b rpc.Service) wire.Dialer {
 	network := wire.NewNetwork()
 	for name, s := range map[string]rpc.Service{"a": a, "b": b} {
 		l, err := network.Listen(name + ":1")
@@ -115,7 +122,5 @@ func claimants(t *testing.T, a, b rpc.Service) *Router {
 		mux.Handle(wire.PurposeRequests, wire.NewServer(wire.ServerConfig{Handle: answers.Call, MaxFrame: rpc.MaxRequestBytes}).Serve)
 		t.Cleanup(func() { mux.Close() })
 	}
-	r := NewRouter(RouterConfig{Topology: pair{}, Dial: network.Dialer("client")})
-	t.Cleanup(func() { r.Close() })
-	return r
+	return network.Dialer("client")
 }

@@ -95,6 +95,9 @@ func (t *RemoteTopology) poll(ctx context.Context, question func(rpc.Service, co
 	known := t.State()
 	for i, addr := range t.addrs {
 		s, err := t.ask(ctx, addr, question)
+		if err == nil && mayBeReplayed(s, known) {
+			s, err = t.ask(ctx, addr, rpc.Service.AgreedState)
+		}
 		switch {
 		case err != nil:
 			best.failed = errors.Join(best.failed, err)
