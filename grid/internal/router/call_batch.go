@@ -19,6 +19,8 @@ import (
 type callBatcher struct {
 	mu   sync.Mutex
 	open *callBatch // the batch being assembled
+	// lastCalls is the size of the last batch, which the next one is likely to have too.
+	lastCalls int
 }
 
 // callSlots is a semaphore with one slot for each batched call of a partition. Its capacity equals a connection's
@@ -43,7 +45,7 @@ func (s callSlots) enter(ctx context.Context) bool {
 
 // callBatch is the calls that share one request.
 type callBatch struct {
-	request rpc.Party
+	request *rpc.Party        // only send may use it once the batch is closed
 	answers []chan rpc.Answer // by index in the request; capacity 1 each
 	member  control.MemberID  // the member that the request went to; valid after an error
 
@@ -96,7 +98,7 @@ func (r *Router) joinCallBatch(x *pendingInvocation, timeout time.Duration, answ
 	defer ps.mu.Unlock()
 	if ps.open == nil || len(ps.open.answers) == rpc.MaxParty || ps.open.request.Size() > maxBatchedCallBytes {
 		ctx, cancel := context.WithCancel(context.Background())
-		ps.open = &callBatch{cancel: cancel}
+		ps.open = &callBatch{request: rpc.NewParty(), answers: make([]chan rpc.Answer, 0, ps.lastCalls), cancel: cancel}
 		ps.open.refs.Store(1) // held until the batch is closed to new calls
 		loop := r.newRetryLoop(ctx, x.group)
 		// Batches that wait for one key then fill only that key's connection.
@@ -117,7 +119,9 @@ func (ps *callBatcher) send(loop *retryLoop, x *callBatch) {
 	if ps.open == x {
 		ps.open = nil
 	}
+	ps.lastCalls = len(x.answers)
 	ps.mu.Unlock()
+	defer x.request.Release()
 	x.leave()
 	svc, err := loop.service()
 	x.member = loop.member

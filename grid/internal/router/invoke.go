@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/spacegrid/spacegrid/grid/internal/callroute"
 	"github.com/spacegrid/spacegrid/grid/internal/control"
@@ -19,6 +20,10 @@ type pendingInvocation struct {
 	// bucket is the hash of its handler. It is set from callroute.MinCalls on.
 	bucket int
 }
+
+// pendingInvocations is a pool, because they would be a third of what a caller allocates. Each garbage collection of a
+// busy client scans the stacks of all its callers, and the leader has nothing to do meanwhile.
+var pendingInvocations = sync.Pool{New: func() any { return new(pendingInvocation) }}
 
 // begin assigns the identity to the call if ok is true, and returns ok.
 func (x *pendingInvocation) begin(id commandIdentity, ok bool) bool {
@@ -49,21 +54,22 @@ func (r *Router) InvokeOnce(ctx context.Context, id, unit, handler string, p spa
 	if err != nil {
 		return space.Reply{}, err
 	}
-	x := pendingInvocation{
-		Invocation: rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session},
-		group:      table[p], call: Call{Partition: p},
-	}
+	x := pendingInvocations.Get().(*pendingInvocation)
+	x.Invocation = rpc.Invocation{Partition: p, Unit: unit, Handler: handler, Key: key, Body: body, ID: id, Session: r.mu.session}
+	x.group, x.call.Partition = table[p], p
 	rpc.Place(&x.Invocation, r.State().Level)
 	defer func() {
 		r.release(&x.call)
 		permit.Release(ctx, x.call.Err)
+		*x = pendingInvocation{}
+		pendingInvocations.Put(x)
 	}()
 	if span := r.startSpan(ctx, &x.Invocation); span != nil {
 		defer func() { tracing.End(span, x.call.errorType()) }()
 	}
 	load := r.calls.enter(key)
 	defer r.calls.leave(load)
-	r.send(ctx, &x, load)
+	r.send(ctx, x, load)
 	return x.call.Reply, x.call.Err
 }
 

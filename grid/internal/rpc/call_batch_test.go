@@ -37,12 +37,12 @@ func TestAPartyIsAnsweredInPieces(t *testing.T) {
 	for i := range MaxParty {
 		p.Add(1, &Invocation{Body: body(i)}, time.Hour)
 	}
-	answered, left := make([]bool, MaxParty), MaxParty
+	received, left := answerBuffer{answered: make([]bool, MaxParty)}, MaxParty
 	err := (&Server{Service: echo{}}).Stream(t.Context(), CallShared, p.body, func(item []byte) error {
 		if len(item) > 2*maxItemBytes {
 			t.Errorf("an item of %d bytes", len(item))
 		}
-		answers, err := parseAnswers(item, answered)
+		answers, err := received.parse(item)
 		for _, a := range answers {
 			want := body(a.Place)
 			if left--; len(want) == 0 {
@@ -92,7 +92,7 @@ func TestMalformedParties(t *testing.T) {
 		"no such call":        appendAnswers(nil, []Answer{{Place: 0}, {Place: 2}}, true),
 		"an outcome too many": appendOutcomes([]byte{1, 0, 0}, []Outcome{{}, {}}), "empty": nil,
 	} {
-		if _, err := parseAnswers(item, make([]bool, 2)); err == nil {
+		if _, err := (&answerBuffer{answered: make([]bool, 2)}).parse(item); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
