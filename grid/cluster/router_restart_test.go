@@ -43,14 +43,6 @@ func TestAClientIgnoresAMemberThatReplaysItsLog(t *testing.T) {
 		write(t, r, id, "k", "v")
 
 		// A new client has nothing to compare with, and finds out from the next member.
-		dial := g.net.Dialer("late")
-		topology := NewRemoteTopology(dial, []string{"a:1", "b:1", "c:1"})
-		late := NewRouter(RouterConfig{Topology: topology, Dial: dial})
-		defer topology.Close()
-		defer late.Close()
-		if err := late.Ready(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		write(t, late, id, "k", "w")
+		write(t, g.client("late"), id, "k", "w")
 	})
 }

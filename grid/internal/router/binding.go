@@ -190,7 +190,7 @@ func (b topologyBinding) CheckSpace(ctx context.Context, id space.ID) error {
 		return b.t.layout.err()
 	}
 	if err := b.t.Agree(ctx); errors.Is(err, rpc.ErrIndeterminate) {
-		// Only the question timed out. The request has not been sent, and can be retried.
+		// The doubt is about the fetch of the state. The caller's request has not been sent, and can be retried.
 		return unavailable(rpc.WithoutDoubt(err))
 	} else if err != nil {
 		return err

@@ -21,8 +21,8 @@ type pendingInvocation struct {
 	bucket int
 }
 
-// pendingInvocations is a pool, because they would be a third of what a caller allocates. Each garbage collection of a
-// busy client scans the stacks of all its callers, and the leader has nothing to do meanwhile.
+// pendingInvocations pools the state of calls, which would be a third of what a caller allocates. That makes garbage
+// collections rarer, each of which stalls all callers of a busy client.
 var pendingInvocations = sync.Pool{New: func() any { return new(pendingInvocation) }}
 
 // begin assigns the identity to the call if ok is true, and returns ok.

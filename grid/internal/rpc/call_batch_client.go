@@ -57,7 +57,7 @@ func (p *Party) Add(g control.GroupID, call *Invocation, timeout time.Duration) 
 // Size returns the size of the request in bytes.
 func (p *Party) Size() int { return len(p.body) }
 
-// Send sends the batch to a member, and calls answer at most once for each call, which must not retain its argument.
+// Send sends the batch to a member, and calls answer at most once for each call. answer must not retain its argument.
 // It blocks until all calls are answered, or returns the error that applies to the unanswered ones.
 func (p *Party) Send(ctx context.Context, r *Remote, answer func(*Answer)) error {
 	s, err := r.conn.Stream(ctx, CallShared, p.body)
